@@ -40,7 +40,8 @@ impl FailureKind {
         Self::Interrupted,
     ];
 
-    /// The exit code. 3 is unused, as kubectl reserves it for "unchanged"; 130 is 128 + SIGINT, as in shells.
+    /// The exit code. 3 is unused, as kubectl reserves it for "unchanged"; 130 is 128 + SIGINT, as
+    /// in shells.
     pub fn exit_code(self) -> u8 {
         match self {
             Self::Unexpected => 1,
@@ -62,11 +63,13 @@ pub struct Failure {
     pub kind: FailureKind,
     /// What happened, as a lower-case fragment; empty if it was printed already.
     pub message: String,
-    /// Lines that a view has formatted, printed after the message. The message itself is always one paragraph.
+    /// Lines that a view has formatted, printed after the message. The message itself is always one
+    /// paragraph.
     pub details: String,
     /// What to run or check next.
     pub hints: Vec<String>,
-    /// The message without its claim that nothing was changed, for a command whose earlier runs have changed something.
+    /// The message without its claim that nothing was changed, for a command whose earlier runs
+    /// have changed something.
     pub cause: Option<Box<str>>,
     /// The reasons of a refusal, which `details` shows.
     pub objections: Vec<Objection>,
@@ -88,7 +91,10 @@ impl Failure {
     /// Creates a failure before any change.
     pub fn unchanged(kind: FailureKind, cause: impl Into<String>) -> Self {
         let cause = cause.into();
-        Self { cause: Some(cause.as_str().into()), ..Self::new(kind, format!("nothing was changed: {cause}")) }
+        Self {
+            cause: Some(cause.as_str().into()),
+            ..Self::new(kind, format!("nothing was changed: {cause}"))
+        }
     }
 
     /// Creates a refusal before any change.
@@ -117,28 +123,45 @@ impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
         let message = error.to_string();
         match error {
-            ClusterError::Config(_) | ClusterError::NotFound(_) => Self::new(FailureKind::Usage, message),
-            ClusterError::Unreadable(_) => Self::new(FailureKind::Unreachable, message)
-                .hint("check the file with `kubectl config view`, or pass another one with --kubeconfig"),
-            ClusterError::Credentials(_) => Self::new(FailureKind::Unreachable, message).hint(
-                "check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings",
+            ClusterError::Config(_) | ClusterError::NotFound(_) => {
+                Self::new(FailureKind::Usage, message)
+            }
+            ClusterError::Unreadable(_) => Self::new(FailureKind::Unreachable, message).hint(
+                "check the file with `kubectl config view`, or pass another one with --kubeconfig",
             ),
-            ClusterError::Unauthorized { .. } => Self::new(FailureKind::Unreachable, message)
-                .hint("the credentials may have expired: log in again, then check with `kubectl auth whoami`"),
-            ClusterError::Forbidden { .. } => Self::new(FailureKind::Unreachable, message)
-                .hint("docs/rbac.md lists the permissions for this command; yours: `kubectl auth can-i --list`"),
-            ClusterError::Unreachable { .. } | ClusterError::KubeletUnreachable { .. } | ClusterError::TimedOut(_) => {
+            ClusterError::Credentials(_) => Self::new(FailureKind::Unreachable, message).hint(
+                "check that `kubectl get pods` works; `kubectl config view --minify` shows the \
+                 credential settings",
+            ),
+            ClusterError::Unauthorized { .. } => Self::new(FailureKind::Unreachable, message).hint(
+                "the credentials may have expired: log in again, then check with `kubectl auth \
+                 whoami`",
+            ),
+            ClusterError::Forbidden { .. } => Self::new(FailureKind::Unreachable, message).hint(
+                "docs/rbac.md lists the permissions for this command; yours: `kubectl auth can-i \
+                 --list`",
+            ),
+            ClusterError::Unreachable { .. }
+            | ClusterError::KubeletUnreachable { .. }
+            | ClusterError::TimedOut(_) => Self::new(FailureKind::Unreachable, message).hint(
+                "check that the cluster is right: `kubectl config current-context`, `kubectl \
+                 cluster-info`",
+            ),
+            ClusterError::NotServed { .. } | ClusterError::Malformed(_) => {
+                Self::new(FailureKind::Unreachable, message).hint(
+                    "a proxy or a login page may respond instead of the API server: check with \
+                     `kubectl version`",
+                )
+            }
+            ClusterError::Server { .. } => Self::new(FailureKind::Unreachable, message).hint(
+                "the API server or its backend may be unhealthy: check `kubectl get --raw \
+                 '/readyz?verbose'`",
+            ),
+            ClusterError::Conflict(_) | ClusterError::Outdated(_) => {
                 Self::new(FailureKind::Unreachable, message)
-                    .hint("check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`")
             }
-            ClusterError::NotServed { .. } | ClusterError::Malformed(_) => Self::new(FailureKind::Unreachable, message)
-                .hint("a proxy or a login page may respond instead of the API server: check with `kubectl version`"),
-            ClusterError::Server { .. } => Self::new(FailureKind::Unreachable, message)
-                .hint("the API server or its backend may be unhealthy: check `kubectl get --raw '/readyz?verbose'`"),
-            ClusterError::Conflict(_) | ClusterError::Outdated(_) => Self::new(FailureKind::Unreachable, message),
-            ClusterError::Expired => {
-                Self::new(FailureKind::Unreachable, message).hint("try again, or read one namespace only with -n")
-            }
+            ClusterError::Expired => Self::new(FailureKind::Unreachable, message)
+                .hint("try again, or read one namespace only with -n"),
         }
     }
 }
@@ -153,8 +176,9 @@ impl From<ArchiveError> for Failure {
             | ArchiveError::Duplicate { .. } => Self::new(FailureKind::Unreachable, message),
             ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {
                 Self::new(FailureKind::Unreachable, message).hint(
-                    "create a valid file with `kubectl stateful report -A > dump.json`, \
-                     or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`",
+                    "create a valid file with `kubectl stateful report -A > dump.json`, or \
+                     `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > \
+                     dump.json`",
                 )
             }
         }
@@ -163,6 +187,9 @@ impl From<ArchiveError> for Failure {
 
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
-        Self::new(FailureKind::Unexpected, format!("cannot write the output: {error}"))
+        Self::new(
+            FailureKind::Unexpected,
+            format!("cannot write the output: {error}"),
+        )
     }
 }

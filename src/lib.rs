@@ -1,4 +1,5 @@
-//! `kubectl stateful`: inspect, scale down, switch over and migrate StatefulSets without losing data.
+//! `kubectl stateful`: inspect, scale down, switch over and migrate StatefulSets without losing
+//! data.
 //!
 //! This library exists for the program and its tests; its interface is not stable.
 //!

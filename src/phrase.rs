@@ -7,27 +7,45 @@ const NAMES_SHOWN: usize = 3;
 
 /// Builds a command for the user to copy: `template` with each `{}` replaced by a name.
 ///
-/// Names come from clusters, databases and files. One that Kubernetes would refuse as a name or label key is replaced by `INVALID_NAME`, so no name
-/// needs quoting or adds an option.
+/// Names come from clusters, databases and files. One that Kubernetes would refuse as a name or
+/// label key is replaced by `INVALID_NAME`, so no name needs quoting or adds an option.
 pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
-    let mut names = names
-        .iter()
-        .map(|name| Some(name.to_string()).filter(|name| is_plain(name)).unwrap_or_else(|| "INVALID_NAME".to_owned()));
-    template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]).collect()
+    let mut names = names.iter().map(|name| {
+        Some(name.to_string())
+            .filter(|name| is_plain(name))
+            .unwrap_or_else(|| "INVALID_NAME".to_owned())
+    });
+    template
+        .split("{}")
+        .flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()])
+        .collect()
 }
 
 /// Whether a name can be part of a [`command`].
 pub(crate) fn is_plain(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
 }
 
 /// Formats a size in bytes as an exact quantity of Kubernetes: `1536Mi`, `10G`.
 pub(crate) fn quantity(bytes: u64) -> String {
-    let units =
-        [("Ti", 1 << 40), ("Gi", 1 << 30), ("G", 1_000_000_000), ("Mi", 1 << 20), ("M", 1_000_000), ("Ki", 1 << 10)];
-    let unit = units.into_iter().find(|(_, size)| bytes.is_multiple_of(*size));
-    unit.map_or_else(|| bytes.to_string(), |(suffix, size)| format!("{}{suffix}", bytes / size))
+    let units = [
+        ("Ti", 1 << 40),
+        ("Gi", 1 << 30),
+        ("G", 1_000_000_000),
+        ("Mi", 1 << 20),
+        ("M", 1_000_000),
+        ("Ki", 1 << 10),
+    ];
+    let unit = units
+        .into_iter()
+        .find(|(_, size)| bytes.is_multiple_of(*size));
+    unit.map_or_else(
+        || bytes.to_string(),
+        |(suffix, size)| format!("{}{suffix}", bytes / size),
+    )
 }
 
 /// Builds a [`command`] of kubectl. `view::CommandFlags` adds `--context` when it is printed.
@@ -38,10 +56,15 @@ pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
 /// A count with its noun: "1 pod", "3 pods".
 pub(crate) fn count(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
-    if number == "1" { format!("1 {noun}") } else { format!("{number} {noun}s") }
+    if number == "1" {
+        format!("1 {noun}")
+    } else {
+        format!("{number} {noun}s")
+    }
 }
 
-/// Puts the leading verb of a predicate into the plural for several subjects: "is full" becomes "are full".
+/// Puts the leading verb of a predicate into the plural for several subjects: "is full" becomes
+/// "are full".
 pub(crate) fn agree(subjects: usize, predicate: &str) -> String {
     if subjects == 1 {
         return predicate.to_owned();
@@ -127,7 +150,8 @@ pub(crate) fn percent(used: u64, total: u64) -> Option<String> {
     Some(format!("{clamped}%"))
 }
 
-/// A duration in seconds, written like kubectl's ages: `45s`, `4m5s`, `2h5m`, `3d`. Negative ones, from clocks that differ, are `0s`.
+/// A duration in seconds, written like kubectl's ages: `45s`, `4m5s`, `2h5m`, `3d`. Negative ones,
+/// from clocks that differ, are `0s`.
 pub(crate) fn duration(seconds: impl TryInto<u64>) -> String {
     const MINUTE: u64 = 60;
     const HOUR: u64 = 60 * MINUTE;
@@ -136,7 +160,11 @@ pub(crate) fn duration(seconds: impl TryInto<u64>) -> String {
     let seconds = seconds.try_into().unwrap_or_default();
     let pair = |unit: u64, sign: &str, lesser: u64, lesser_sign: &str| {
         let (whole, rest) = (seconds / unit, seconds % unit / lesser);
-        if rest == 0 { format!("{whole}{sign}") } else { format!("{whole}{sign}{rest}{lesser_sign}") }
+        if rest == 0 {
+            format!("{whole}{sign}")
+        } else {
+            format!("{whole}{sign}{rest}{lesser_sign}")
+        }
     };
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -163,7 +191,9 @@ pub(crate) fn delay(milliseconds: u64) -> String {
 
 /// A key that is equal for texts that differ only in their words with digits.
 pub(crate) fn without_numbers(text: &str) -> String {
-    text.split_whitespace().filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect()
+    text.split_whitespace()
+        .filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
+        .collect()
 }
 
 #[cfg(test)]
@@ -172,17 +202,29 @@ mod tests {
 
     #[test]
     fn a_name_cannot_add_words_or_options_to_a_command() {
-        assert_eq!(kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]), "kubectl taint nodes node-1 a.io/b-");
+        assert_eq!(
+            kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]),
+            "kubectl taint nodes node-1 a.io/b-"
+        );
         for name in ["a --server=evil", "--all", "$(reboot)", "a;b", "a'", ""] {
-            assert_eq!(kubectl("delete pod {}", &[&name]), "kubectl delete pod INVALID_NAME");
+            assert_eq!(
+                kubectl("delete pod {}", &[&name]),
+                "kubectl delete pod INVALID_NAME"
+            );
         }
     }
 
     #[test]
     fn counts_and_lists_are_written_as_text() {
-        assert_eq!([0, 1, 2].map(|number| count(number, "pod")).join(", "), "0 pods, 1 pod, 2 pods");
+        assert_eq!(
+            [0, 1, 2].map(|number| count(number, "pod")).join(", "),
+            "0 pods, 1 pod, 2 pods"
+        );
         let names = ["a", "b", "c"];
-        assert_eq!([0, 1, 2, 3].map(|end| list(&names[..end])), ["", "a", "a and b", "a, b and c"]);
+        assert_eq!(
+            [0, 1, 2, 3].map(|end| list(&names[..end])),
+            ["", "a", "a and b", "a, b and c"]
+        );
         assert_eq!(alternatives(&names), "a, b or c");
     }
 
@@ -190,7 +232,17 @@ mod tests {
     fn long_lists_end_with_the_number_of_omitted_names() {
         let names = ["a", "b", "c", "d", "e"];
         let lists: Vec<_> = (0..=5).map(|end| few(&names[..end])).collect();
-        assert_eq!(lists, ["", "a", "a and b", "a, b and c", "a, b, c and 1 more", "a, b, c and 2 more"]);
+        assert_eq!(
+            lists,
+            [
+                "",
+                "a",
+                "a and b",
+                "a, b and c",
+                "a, b, c and 1 more",
+                "a, b, c and 2 more"
+            ]
+        );
     }
 
     #[test]
@@ -204,27 +256,65 @@ mod tests {
     #[test]
     fn sizes_take_the_largest_unit_that_fits_and_are_rounded_down() {
         let gi = 1_u64 << 30;
-        let sizes = [0, 1023, 1024, 1536, (18 << 20) + 1, gi - 1, 20 * gi, 25 * gi / 10, 1536 * gi, u64::MAX];
-        assert_eq!(sizes.map(bytes).join(" "), "0B 1023B 1Ki 1.5Ki 18Mi 1023Mi 20Gi 2.5Gi 1.5Ti 15.9Ei");
+        let sizes = [
+            0,
+            1023,
+            1024,
+            1536,
+            (18 << 20) + 1,
+            gi - 1,
+            20 * gi,
+            25 * gi / 10,
+            1536 * gi,
+            u64::MAX,
+        ];
+        assert_eq!(
+            sizes.map(bytes).join(" "),
+            "0B 1023B 1Ki 1.5Ki 18Mi 1023Mi 20Gi 2.5Gi 1.5Ti 15.9Ei"
+        );
     }
 
     #[test]
     fn percent_never_rounds_to_empty_or_full() {
-        let shares = [(1, 1000), (999, 1000), (0, 1000), (1000, 1000)].map(|(used, total)| percent(used, total));
-        assert_eq!(shares.each_ref().map(|share| share.as_deref()), ["1%", "99%", "0%", "100%"].map(Some));
+        let shares = [(1, 1000), (999, 1000), (0, 1000), (1000, 1000)]
+            .map(|(used, total)| percent(used, total));
+        assert_eq!(
+            shares.each_ref().map(|share| share.as_deref()),
+            ["1%", "99%", "0%", "100%"].map(Some)
+        );
         assert_eq!(percent(1, 0), None);
     }
 
     #[test]
     fn durations_are_written_as_kubectl_does() {
-        let written = [-3, 0, 119, 120, 245, 600, 7500, 10_800, 11_100, 30_000, 200_000, 900_000, 70_000_000_i64]
-            .map(duration)
-            .join(" ");
-        assert_eq!(written, "0s 0s 119s 2m 4m5s 10m 125m 3h 3h5m 8h 2d7h 10d 2y80d");
+        let written = [
+            -3,
+            0,
+            119,
+            120,
+            245,
+            600,
+            7500,
+            10_800,
+            11_100,
+            30_000,
+            200_000,
+            900_000,
+            70_000_000_i64,
+        ]
+        .map(duration)
+        .join(" ");
+        assert_eq!(
+            written,
+            "0s 0s 119s 2m 4m5s 10m 125m 3h 3h5m 8h 2d7h 10d 2y80d"
+        );
     }
 
     #[test]
     fn a_short_delay_is_not_rounded_to_zero() {
-        assert_eq!([0, 1, 100, 101, 950, 1000, 4999].map(delay).join(" "), "0s 0.1s 0.1s 0.2s 1s 1s 4s");
+        assert_eq!(
+            [0, 1, 100, 101, 950, 1000, 4999].map(delay).join(" "),
+            "0s 0.1s 0.1s 0.2s 1s 1s 4s"
+        );
     }
 }

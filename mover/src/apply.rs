@@ -34,11 +34,18 @@ pub(super) fn serve(channel: &mut Channel, session: &Session) -> Result<(), Faul
     let mut touched = HashSet::new();
     loop {
         let response = match channel.receive()? {
-            Frame::Block { file, index, parts, bytes } => {
+            Frame::Block {
+                file,
+                index,
+                parts,
+                bytes,
+            } => {
                 touched.insert(file);
                 let open = open_cached(&mut open, &root, listing, file)?;
                 write(open, index, &parts, bytes)?;
-                session.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+                session
+                    .written
+                    .fetch_add(bytes.len() as u64, Ordering::Relaxed);
                 continue;
             }
             Frame::Holes { file, blocks } => {
@@ -53,7 +60,11 @@ pub(super) fn serve(channel: &mut Channel, session: &Session) -> Result<(), Faul
             Frame::Verify(portions) => Frame::Verified(read_back(&root, &portions)?),
             Frame::Written => {
                 open = None;
-                session.touched.lock().unwrap_or_else(PoisonError::into_inner).extend(touched.drain());
+                session
+                    .touched
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .extend(touched.drain());
                 Frame::Written
             }
             Frame::Bye => return Ok(()),
@@ -75,15 +86,25 @@ fn open_cached<'o>(
     }
     if open.is_none() {
         let (entry, size) = listing.file(at)?;
-        let (file, _) =
-            root.file(&entry.path, OFlags::WRONLY).map_err(|errno| Fault::at("write to", &entry.path, errno))?;
-        *open = Some(OpenFile { at, file, size, path: entry.path.clone() });
+        let (file, _) = root
+            .file(&entry.path, OFlags::WRONLY)
+            .map_err(|errno| Fault::at("write to", &entry.path, errno))?;
+        *open = Some(OpenFile {
+            at,
+            file,
+            size,
+            path: entry.path.clone(),
+        });
     }
-    open.as_ref().ok_or_else(|| Fault::protocol("no file is open"))
+    open.as_ref()
+        .ok_or_else(|| Fault::protocol("no file is open"))
 }
 
 fn out_of_bounds(open: &OpenFile) -> Fault {
-    Fault::protocol(format!("invalid block of {}: beyond its end", DisplayPath(&open.path)))
+    Fault::protocol(format!(
+        "invalid block of {}: beyond its end",
+        DisplayPath(&open.path)
+    ))
 }
 
 fn write(open: &OpenFile, index: u32, parts: &[Range<u32>], bytes: &[u8]) -> Result<(), Fault> {
@@ -95,7 +116,9 @@ fn write(open: &OpenFile, index: u32, parts: &[Range<u32>], bytes: &[u8]) -> Res
         if part.start < at || part.end <= part.start || part.end > length {
             return Err(out_of_bounds(open));
         }
-        let (chunk, later) = rest.split_at_checked(part.len()).ok_or_else(|| out_of_bounds(open))?;
+        let (chunk, later) = rest
+            .split_at_checked(part.len())
+            .ok_or_else(|| out_of_bounds(open))?;
         clear(open, start + u64::from(at), part.start - at)?;
         pwrite(&open.file, chunk, start + u64::from(part.start)).map_err(failed)?;
         (at, rest) = (part.end, later);
@@ -157,10 +180,18 @@ fn write_zeros(file: &OwnedFd, offset: u64, length: u32) -> Result<(), Errno> {
     Ok(())
 }
 
-fn hashes(root: &Root, listing: &Listing, file: u32, blocks: Range<u32>) -> Result<Vec<block::Hash>, Fault> {
+fn hashes(
+    root: &Root,
+    listing: &Listing,
+    file: u32,
+    blocks: Range<u32>,
+) -> Result<Vec<block::Hash>, Fault> {
     let (entry, size) = listing.file(file)?;
     let failed = |errno| Fault::at("read", &entry.path, errno);
-    if blocks.start >= blocks.end || blocks.end > block::count(size) || blocks.len() > block::UNIT as usize {
+    if blocks.start >= blocks.end
+        || blocks.end > block::count(size)
+        || blocks.len() > block::UNIT as usize
+    {
         return Err(Fault::protocol(format!(
             "invalid request for hashes of {}: beyond its end",
             DisplayPath(&entry.path)
@@ -169,5 +200,7 @@ fn hashes(root: &Root, listing: &Listing, file: u32, blocks: Range<u32>) -> Resu
     let (file, _) = root.file(&entry.path, OFlags::RDONLY).map_err(failed)?;
     let reader = BlockReader::of(&file, size, blocks.clone()).map_err(failed)?;
     let mut buffer = Vec::new();
-    blocks.map(|index| reader.hash(index, &mut buffer).map_err(failed)).collect()
+    blocks
+        .map(|index| reader.hash(index, &mut buffer).map_err(failed))
+        .collect()
 }

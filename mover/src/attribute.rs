@@ -20,14 +20,20 @@ pub(super) type Attributes = Vec<(Vec<u8>, Vec<u8>)>;
 /// Reads all attributes that are visible to this process.
 pub(super) fn read(directory: &OwnedFd, name: &[u8]) -> Result<Attributes, Errno> {
     let path = entry_path(directory, name);
-    let names = match read_with_growing_buffer(|buffer| rustix::fs::llistxattr(path.as_slice(), buffer)) {
-        // The file system does not support attributes.
-        Err(Errno::OPNOTSUPP) => return Ok(Attributes::new()),
-        names => names?,
-    };
+    let names =
+        match read_with_growing_buffer(|buffer| rustix::fs::llistxattr(path.as_slice(), buffer)) {
+            // The file system does not support attributes.
+            Err(Errno::OPNOTSUPP) => return Ok(Attributes::new()),
+            names => names?,
+        };
     let mut attributes = Attributes::new();
-    for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && *name != NOT_COPIED) {
-        match read_with_growing_buffer(|buffer| rustix::fs::lgetxattr(path.as_slice(), name, buffer)) {
+    for name in names
+        .split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty() && *name != NOT_COPIED)
+    {
+        match read_with_growing_buffer(|buffer| {
+            rustix::fs::lgetxattr(path.as_slice(), name, buffer)
+        }) {
             Ok(value) => attributes.push((name.to_vec(), value)),
             // Removed since the names were listed.
             Err(Errno::NODATA) => {}
@@ -38,7 +44,9 @@ pub(super) fn read(directory: &OwnedFd, name: &[u8]) -> Result<Attributes, Errno
     Ok(attributes)
 }
 
-fn read_with_growing_buffer(call: impl Fn(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Errno> {
+fn read_with_growing_buffer(
+    call: impl Fn(&mut [u8]) -> Result<usize, Errno>,
+) -> Result<Vec<u8>, Errno> {
     let mut small = [0; INITIAL_BUFFER_BYTES];
     match call(&mut small) {
         Err(Errno::RANGE) => {
@@ -52,13 +60,26 @@ fn read_with_growing_buffer(call: impl Fn(&mut [u8]) -> Result<usize, Errno>) ->
 }
 
 /// Adds, changes and removes attributes until they equal `desired`.
-pub(super) fn write(directory: &OwnedFd, name: &[u8], desired: &Attributes, found: &Attributes) -> Result<(), Errno> {
+pub(super) fn write(
+    directory: &OwnedFd,
+    name: &[u8],
+    desired: &Attributes,
+    found: &Attributes,
+) -> Result<(), Errno> {
     let path = entry_path(directory, name);
-    for (attribute, _) in found.iter().filter(|(attribute, _)| !desired.iter().any(|(other, _)| other == attribute)) {
+    for (attribute, _) in found
+        .iter()
+        .filter(|(attribute, _)| !desired.iter().any(|(other, _)| other == attribute))
+    {
         rustix::fs::lremovexattr(path.as_slice(), attribute.as_slice())?;
     }
     for (attribute, value) in desired.iter().filter(|pair| !found.contains(pair)) {
-        rustix::fs::lsetxattr(path.as_slice(), attribute.as_slice(), value, XattrFlags::empty())?;
+        rustix::fs::lsetxattr(
+            path.as_slice(),
+            attribute.as_slice(),
+            value,
+            XattrFlags::empty(),
+        )?;
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Files as blocks of equal size, the unit of hashing, comparing, sending and reading back. Holes are found without reading them.
+//! Files as blocks of equal size, the unit of hashing, comparing, sending and reading back. Holes
+//! are found without reading them.
 
 use std::ops::Range;
 use std::os::fd::OwnedFd;
@@ -6,7 +7,8 @@ use std::os::fd::OwnedFd;
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
-/// Small, so that one changed page costs little to send; large enough that the hashes of 1 TiB take only 128 MiB.
+/// Small, so that one changed page costs little to send; large enough that the hashes of 1 TiB take
+/// only 128 MiB.
 pub(super) const SIZE: u32 = 128 * 1024;
 /// Blocks in one unit of work: 64 MiB, so that a single large file keeps all connections busy.
 pub(super) const UNIT: u32 = 512;
@@ -80,16 +82,27 @@ impl<'f> BlockReader<'f> {
             data.push(start..stop.min(end));
             at = stop;
         }
-        Ok(Self { file, size, data, detects_zeros: false })
+        Ok(Self {
+            file,
+            size,
+            data,
+            detects_zeros: false,
+        })
     }
 
-    /// Reads every byte, and finds holes by their zeros. Some versions of ZFS report data that was just written as a hole
-    /// (openzfs/zfs#15526).
+    /// Reads every byte, and finds holes by their zeros. Some versions of ZFS report data that was
+    /// just written as a hole (openzfs/zfs#15526).
     pub(super) fn ignoring_holes(file: &'f OwnedFd, size: u64) -> Self {
-        Self { file, size, data: std::iter::once(0..size).collect(), detects_zeros: true }
+        Self {
+            file,
+            size,
+            data: std::iter::once(0..size).collect(),
+            detects_zeros: true,
+        }
     }
 
-    /// Reads a block into the buffer, holes as zeros. After a block that is one hole, the buffer is undefined.
+    /// Reads a block into the buffer, holes as zeros. After a block that is one hole, the buffer is
+    /// undefined.
     pub(super) fn read(&self, index: u32, buffer: &mut Vec<u8>) -> Result<Contents, Errno> {
         let (start, length) = (offset(index), length(self.size, index));
         let end = start + length as u64;
@@ -100,8 +113,12 @@ impl<'f> BlockReader<'f> {
         buffer.clear();
         buffer.resize(length, 0);
         let mut parts = Vec::new();
-        for range in self.data[first..].iter().take_while(|range| range.start < end) {
-            let part = offset_in_block(start, range.start.max(start))..offset_in_block(start, range.end.min(end));
+        for range in self.data[first..]
+            .iter()
+            .take_while(|range| range.start < end)
+        {
+            let part = offset_in_block(start, range.start.max(start))
+                ..offset_in_block(start, range.end.min(end));
             let into = &mut buffer[part.start as usize..part.end as usize];
             if !fill(self.file, into, start + u64::from(part.start))? {
                 return Ok(Contents::Short);
@@ -109,7 +126,11 @@ impl<'f> BlockReader<'f> {
             parts.push(part);
         }
         let is_hole = self.detects_zeros && buffer.iter().all(|byte| *byte == 0);
-        Ok(if is_hole { Contents::Hole } else { Contents::Data(parts) })
+        Ok(if is_hole {
+            Contents::Hole
+        } else {
+            Contents::Data(parts)
+        })
     }
 
     /// Returns the hash of a block, or `UNKNOWN` if the file ends before it.
@@ -149,8 +170,17 @@ mod tests {
 
     #[test]
     fn blocks_cover_the_whole_file_and_no_more() {
-        for size in [0, 1, u64::from(SIZE) - 1, SIZE.into(), u64::from(SIZE) + 1, 10 * u64::from(SIZE) + 7] {
-            let lengths: u64 = (0..count(size)).map(|index| length(size, index) as u64).sum();
+        for size in [
+            0,
+            1,
+            u64::from(SIZE) - 1,
+            SIZE.into(),
+            u64::from(SIZE) + 1,
+            10 * u64::from(SIZE) + 7,
+        ] {
+            let lengths: u64 = (0..count(size))
+                .map(|index| length(size, index) as u64)
+                .sum();
             assert_eq!(lengths, size);
             assert!(size == 0 || length(size, count(size) - 1) > 0);
         }
@@ -166,7 +196,9 @@ mod tests {
         let reader = BlockReader::of(&file, size, 0..5).unwrap();
         let mut buffer = Vec::new();
         assert_eq!(reader.hash(0, &mut buffer).unwrap(), HOLE);
-        let Contents::Data(parts) = reader.read(1, &mut buffer).unwrap() else { panic!("no data") };
+        let Contents::Data(parts) = reader.read(1, &mut buffer).unwrap() else {
+            panic!("no data")
+        };
         assert!(parts[0].contains(&5));
         assert_eq!((buffer.len(), buffer[5]), (SIZE as usize, b'x'));
         assert_eq!(reader.hash(1, &mut buffer).unwrap(), hash(&buffer));

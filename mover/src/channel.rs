@@ -1,5 +1,5 @@
-//! A TLS connection that carries frames. Only one side sends at a time: data that arrives while this side sends means that the other
-//! side failed.
+//! A TLS connection that carries frames. Only one side sends at a time: data that arrives while
+//! this side sends means that the other side failed.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -27,7 +27,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Keepalive: a peer that does not respond to three probes, ten seconds apart, counts as dead.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_PROBES: u32 = 3;
-/// Timeout for acknowledgements (`TCP_USER_TIMEOUT`), in milliseconds. A stalled disk can keep a receiver from reading that long.
+/// Timeout for acknowledgements (`TCP_USER_TIMEOUT`), in milliseconds. A stalled disk can keep a
+/// receiver from reading that long.
 const ACK_TIMEOUT_MS: u32 = 300_000;
 
 /// The two halves of a TCP connection. Reads are buffered, because rustls reads in small pieces.
@@ -73,27 +74,49 @@ pub(super) struct Channel {
 
 impl Channel {
     /// Connects as the sender and checks the receiver's key and version.
-    pub(super) fn connect(tcp: TcpStream, config: Arc<ClientConfig>, stream: u32) -> Result<Self, Fault> {
-        let name = ServerName::IpAddress(tcp.peer_addr().map_err(|error| connection_lost(&error))?.ip().into());
+    pub(super) fn connect(
+        tcp: TcpStream,
+        config: Arc<ClientConfig>,
+        stream: u32,
+    ) -> Result<Self, Fault> {
+        let name = ServerName::IpAddress(
+            tcp.peer_addr()
+                .map_err(|error| connection_lost(&error))?
+                .ip()
+                .into(),
+        );
         let mut connection = ClientConnection::new(config, name)
             .map_err(|error| Fault::protocol(format!("cannot start TLS: {error}")))?;
         connection.set_buffer_limit(Some(TLS_BUFFER_BYTES));
-        let mut channel = Self::new(TlsStream::Client(StreamOwned::new(connection, configure_socket(tcp)?)))?;
-        channel.send(&Frame::Hello { version: VERSION.to_owned(), stream })?;
+        let mut channel = Self::new(TlsStream::Client(StreamOwned::new(
+            connection,
+            configure_socket(tcp)?,
+        )))?;
+        channel.send(&Frame::Hello {
+            version: VERSION.to_owned(),
+            stream,
+        })?;
         channel.receive_hello()?;
         channel.finish_handshake()?;
         Ok(channel)
     }
 
-    /// Accepts a connection from the sender, checks its key and version, and returns the number of the connection.
+    /// Accepts a connection from the sender, checks its key and version, and returns the number of
+    /// the connection.
     pub(super) fn accept(tcp: TcpStream, config: Arc<ServerConfig>) -> Result<(Self, u32), Fault> {
-        let mut connection =
-            ServerConnection::new(config).map_err(|error| Fault::protocol(format!("cannot start TLS: {error}")))?;
+        let mut connection = ServerConnection::new(config)
+            .map_err(|error| Fault::protocol(format!("cannot start TLS: {error}")))?;
         connection.set_buffer_limit(Some(TLS_BUFFER_BYTES));
-        let mut channel = Self::new(TlsStream::Server(StreamOwned::new(connection, configure_socket(tcp)?)))?;
+        let mut channel = Self::new(TlsStream::Server(StreamOwned::new(
+            connection,
+            configure_socket(tcp)?,
+        )))?;
         let hello = channel.receive_hello();
         // Sent before the check fails: a sender of another version then reports both versions, too.
-        channel.send(&Frame::Hello { version: VERSION.to_owned(), stream: 0 })?;
+        channel.send(&Frame::Hello {
+            version: VERSION.to_owned(),
+            stream: 0,
+        })?;
         channel.flush()?;
         let stream = hello?;
         channel.finish_handshake()?;
@@ -101,20 +124,31 @@ impl Channel {
     }
 
     fn new(stream: TlsStream) -> Result<Self, Fault> {
-        let channel = Self { stream: Box::new(stream), out: Vec::new(), received: Vec::new() };
-        channel.tcp().set_read_timeout(Some(HANDSHAKE_TIMEOUT)).map_err(|error| connection_lost(&error))?;
+        let channel = Self {
+            stream: Box::new(stream),
+            out: Vec::new(),
+            received: Vec::new(),
+        };
+        channel
+            .tcp()
+            .set_read_timeout(Some(HANDSHAKE_TIMEOUT))
+            .map_err(|error| connection_lost(&error))?;
         Ok(channel)
     }
 
     fn finish_handshake(&self) -> Result<(), Fault> {
-        self.tcp().set_read_timeout(None).map_err(|error| connection_lost(&error))
+        self.tcp()
+            .set_read_timeout(None)
+            .map_err(|error| connection_lost(&error))
     }
 
     fn receive_hello(&mut self) -> Result<u32, Fault> {
         match self.receive()? {
             Frame::Hello { version, stream } if version == VERSION => Ok(stream),
             Frame::Hello { version, .. } => {
-                let message = format!("this mover has version {VERSION}, the other one has version {version}");
+                let message = format!(
+                    "this mover has version {VERSION}, the other one has version {version}"
+                );
                 Err(Fault::new(FaultKind::Version, message))
             }
             other => Err(unexpected(&other)),
@@ -131,7 +165,11 @@ impl Channel {
     /// Queues a frame; it is sent once enough data is collected.
     pub(super) fn send(&mut self, frame: &Frame<'_>) -> Result<(), Fault> {
         frame.encode(&mut self.out);
-        if self.out.len() >= SEND_BUFFER_BYTES { self.flush() } else { Ok(()) }
+        if self.out.len() >= SEND_BUFFER_BYTES {
+            self.flush()
+        } else {
+            Ok(())
+        }
     }
 
     /// Sends all queued frames.
@@ -144,12 +182,16 @@ impl Channel {
         match sent {
             Ok(()) => Ok(()),
             // The reason may have arrived before the connection broke.
-            Err(error) => Err(self.read_peer_fault().unwrap_or_else(|| connection_lost(&error))),
+            Err(error) => Err(self
+                .read_peer_fault()
+                .unwrap_or_else(|| connection_lost(&error))),
         }
     }
 
     fn read_peer_fault(&mut self) -> Option<Fault> {
-        self.tcp().set_read_timeout(Some(Duration::from_secs(1))).ok()?;
+        self.tcp()
+            .set_read_timeout(Some(Duration::from_secs(1)))
+            .ok()?;
         match self.read_frame() {
             Ok(Frame::Failed(fault)) => Some(fault),
             _ => None,
@@ -163,10 +205,13 @@ impl Channel {
             TlsStream::Server(stream) => !stream.sock.read.buffer().is_empty(),
         };
         let mut watched = [PollFd::new(self.tcp(), PollFlags::IN)];
-        buffered || rustix::event::poll(&mut watched, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+        buffered
+            || rustix::event::poll(&mut watched, Some(&Timespec::default()))
+                .is_ok_and(|ready| ready > 0)
     }
 
-    /// Sends all queued frames and waits for the next one. If the other side failed, its reason is returned as the error.
+    /// Sends all queued frames and waits for the next one. If the other side failed, its reason is
+    /// returned as the error.
     pub(super) fn receive(&mut self) -> Result<Frame<'_>, Fault> {
         if !self.out.is_empty() {
             self.flush()?;
@@ -182,7 +227,9 @@ impl Channel {
         self.read(&mut length)?;
         let length = u32::from_le_bytes(length);
         if length > MAX_FRAME_BYTES {
-            return Err(Fault::protocol(format!("a message has {length} bytes; the limit is {MAX_FRAME_BYTES}")));
+            return Err(Fault::protocol(format!(
+                "a message has {length} bytes; the limit is {MAX_FRAME_BYTES}"
+            )));
         }
         let mut received = std::mem::take(&mut self.received);
         received.resize(length as usize, 0);
@@ -199,8 +246,8 @@ impl Channel {
         read.map_err(|error| connection_lost(&error))
     }
 
-    /// Sends the reason of a failure to the other side and waits until it is received or the connection ends: closing a connection with
-    /// unread data would discard the reason.
+    /// Sends the reason of a failure to the other side and waits until it is received or the
+    /// connection ends: closing a connection with unread data would discard the reason.
     pub(super) fn fail(&mut self, fault: &Fault) {
         self.out.clear();
         let timeout = Some(HANDSHAKE_TIMEOUT);
@@ -226,7 +273,10 @@ impl Channel {
 /// The error for a frame that is not allowed at this point.
 pub(super) fn unexpected(frame: &Frame<'_>) -> Fault {
     let text = format!("{frame:?}");
-    let name: String = text.chars().take_while(char::is_ascii_alphanumeric).collect();
+    let name: String = text
+        .chars()
+        .take_while(char::is_ascii_alphanumeric)
+        .collect();
     Fault::protocol(format!("unexpected message {name}"))
 }
 
@@ -243,5 +293,8 @@ fn configure_socket(tcp: TcpStream) -> Result<BufferedTcp, Fault> {
         .and_then(|()| sockopt::set_tcp_user_timeout(&tcp, ACK_TIMEOUT_MS))
         .map_err(|errno| Fault::system("configure the connection", errno))?;
     let read = tcp.try_clone().map_err(|error| connection_lost(&error))?;
-    Ok(BufferedTcp { read: BufReader::with_capacity(READ_BUFFER_BYTES, read), write: tcp })
+    Ok(BufferedTcp {
+        read: BufReader::with_capacity(READ_BUFFER_BYTES, read),
+        write: tcp,
+    })
 }

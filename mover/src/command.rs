@@ -16,7 +16,8 @@ use super::{manifest, pass, receive};
 /// Longest accepted request, in bytes.
 const MAX_REQUEST_BYTES: u64 = 64 * 1024;
 
-/// Copy a volume between two pods, for `kubectl stateful migrate`; reads its request as one line of JSON from stdin
+/// Copy a volume between two pods, for `kubectl stateful migrate`; reads its request as one line of
+/// JSON from stdin
 #[derive(Debug, Parser)]
 #[command(name = "stateful-mover", version, disable_help_subcommand = true)]
 struct Cli {
@@ -50,7 +51,10 @@ pub fn main(args: Vec<OsString>, stdin: impl BufRead, out: Box<dyn Write + Send>
     match events.with_heartbeat(|| run(cli.command, stdin, &events)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(fault) => {
-            events.write(&Event::Failed { kind: fault.kind, message: fault.message });
+            events.write(&Event::Failed {
+                kind: fault.kind,
+                message: fault.message,
+            });
             ExitCode::FAILURE
         }
     }
@@ -84,18 +88,26 @@ fn run(command: Command, stdin: impl BufRead, events: &EventWriter) -> Result<()
 fn read_request<T: DeserializeOwned>(stdin: impl BufRead) -> Result<T, Fault> {
     let mut line = String::new();
     // Reads one line, not all of stdin: exec may keep stdin open while the mover runs.
-    stdin.take(MAX_REQUEST_BYTES).read_line(&mut line).map_err(|error| invalid_request(&error.to_string()))?;
+    stdin
+        .take(MAX_REQUEST_BYTES)
+        .read_line(&mut line)
+        .map_err(|error| invalid_request(&error.to_string()))?;
     serde_json::from_str(&line).map_err(|error| invalid_request(&error.to_string()))
 }
 
 fn invalid_request(why: &str) -> Fault {
-    Fault::new(FaultKind::Request, format!("invalid request on stdin: {why}"))
+    Fault::new(
+        FaultKind::Request,
+        format!("invalid request on stdin: {why}"),
+    )
 }
 
 fn require_same_version(version: &str) -> Result<(), Fault> {
     if version == VERSION {
         return Ok(());
     }
-    let message = format!("this mover has version {VERSION}, the plugin that started it has version {version}");
+    let message = format!(
+        "this mover has version {VERSION}, the plugin that started it has version {version}"
+    );
     Err(Fault::new(FaultKind::Version, message))
 }

@@ -51,7 +51,11 @@ pub(super) struct Copied<Hashes = FileHashes> {
 
 impl Task<'_> {
     pub(super) fn size(&self) -> u64 {
-        if let Kind::File { size, .. } = self.scanned.entry.kind { size } else { 0 }
+        if let Kind::File { size, .. } = self.scanned.entry.kind {
+            size
+        } else {
+            0
+        }
     }
 
     fn path(&self) -> &[u8] {
@@ -75,7 +79,11 @@ struct Unit {
 
 impl Copy<'_> {
     /// Copies files and returns their results in the same order.
-    pub(super) fn run(&self, channels: &mut [Channel], tasks: &[Task<'_>]) -> Result<Vec<Copied>, Fault> {
+    pub(super) fn run(
+        &self,
+        channels: &mut [Channel],
+        tasks: &[Task<'_>],
+    ) -> Result<Vec<Copied>, Fault> {
         let mut copied = vec![Copied::<FileHashes>::default(); tasks.len()];
         let mut units = Vec::new();
         let mut pending_units = Vec::new();
@@ -83,8 +91,13 @@ impl Copy<'_> {
             let count = block::count(task.size());
             pending_units.push(AtomicU32::new(count.div_ceil(UNIT)));
             let starts = (0..count).step_by(UNIT as usize);
-            units.extend(starts.map(|first| Unit { task: number, blocks: first..(first + UNIT).min(count) }));
-            self.counters.files.fetch_add(u64::from(count == 0), Ordering::Relaxed);
+            units.extend(starts.map(|first| Unit {
+                task: number,
+                blocks: first..(first + UNIT).min(count),
+            }));
+            self.counters
+                .files
+                .fetch_add(u64::from(count == 0), Ordering::Relaxed);
         }
         let (next, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
         let results = std::thread::scope(|scope| {
@@ -93,7 +106,8 @@ impl Copy<'_> {
                 .map(|channel| {
                     let (units, pending_units, next, stop) = (&units, &pending_units, &next, &stop);
                     scope.spawn(move || {
-                        let done = self.run_worker(channel, tasks, units, pending_units, next, stop);
+                        let done =
+                            self.run_worker(channel, tasks, units, pending_units, next, stop);
                         stop.fetch_or(done.is_err(), Ordering::Relaxed);
                         done
                     })
@@ -104,7 +118,12 @@ impl Copy<'_> {
                 .map(|worker| worker.join().unwrap_or_else(|_| Err(thread_panicked())))
                 .collect::<Vec<_>>()
         });
-        let mut parts: Vec<_> = results.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect();
+        let mut parts: Vec<_> = results
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?
+            .into_iter()
+            .flatten()
+            .collect();
         parts.sort_unstable_by_key(|(unit, _)| *unit);
         for (unit, part) in parts {
             let into = &mut copied[units[unit].task];
@@ -130,11 +149,23 @@ impl Copy<'_> {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let Some(unit) = units.get(number) else { break };
             let task = &tasks[unit.task];
-            let Copied { blocks, sent, unsettled } =
-                self.copy_unit(&root, channel, task, unit.blocks.clone(), &mut buffer, stop)?;
-            done.push((number, Copied { blocks: blocks.into(), sent, unsettled }));
+            let Copied {
+                blocks,
+                sent,
+                unsettled,
+            } = self.copy_unit(&root, channel, task, unit.blocks.clone(), &mut buffer, stop)?;
+            done.push((
+                number,
+                Copied {
+                    blocks: blocks.into(),
+                    sent,
+                    unsettled,
+                },
+            ));
             let last = pending_units[unit.task].fetch_sub(1, Ordering::Relaxed) == 1;
-            self.counters.files.fetch_add(u64::from(last), Ordering::Relaxed);
+            self.counters
+                .files
+                .fetch_add(u64::from(last), Ordering::Relaxed);
         }
         channel.send(&Frame::Written)?;
         match channel.receive()? {
@@ -152,7 +183,10 @@ impl Copy<'_> {
         buffer: &mut Vec<u8>,
         stop: &AtomicBool,
     ) -> Result<Copied<Vec<Hash>>, Fault> {
-        let mut part = Copied { blocks: vec![UNKNOWN; blocks.len()], ..Copied::default() };
+        let mut part = Copied {
+            blocks: vec![UNKNOWN; blocks.len()],
+            ..Copied::default()
+        };
         let failed = |errno| Fault::at("read", task.path(), errno).of_source();
         let (file, found) = match root.file(task.path(), OFlags::RDONLY) {
             Err(Errno::NOENT | Errno::NXIO | Errno::LOOP | Errno::NOTDIR) => {
@@ -178,7 +212,9 @@ impl Copy<'_> {
             let before = known.get(number).copied();
             let contents = reader.read(index, buffer).map_err(failed)?;
             let length = block::length(task.size(), index);
-            self.counters.bytes.fetch_add(length as u64, Ordering::Relaxed);
+            self.counters
+                .bytes
+                .fetch_add(length as u64, Ordering::Relaxed);
             let parts = match contents {
                 Contents::Short => {
                     self.mark_changed(task, &mut part)?;
@@ -193,7 +229,9 @@ impl Copy<'_> {
                 }
                 Contents::Data(parts) => parts,
             };
-            self.counters.read.fetch_add(length as u64, Ordering::Relaxed);
+            self.counters
+                .read
+                .fetch_add(length as u64, Ordering::Relaxed);
             self.throttle.consume(length);
             part.blocks[number] = block::hash(buffer);
             if before != Some(part.blocks[number]) {
@@ -206,7 +244,8 @@ impl Copy<'_> {
         Ok(part)
     }
 
-    /// A live pass leaves such a file to the next pass. In a final pass it means that a process still writes.
+    /// A live pass leaves such a file to the next pass. In a final pass it means that a process
+    /// still writes.
     fn mark_changed(&self, task: &Task<'_>, part: &mut Copied<Vec<Hash>>) -> Result<(), Fault> {
         part.unsettled = true;
         match self.pass_kind {
@@ -218,21 +257,34 @@ impl Copy<'_> {
 
 /// The error for a file that changed although all writers are stopped.
 pub(super) fn source_changed(path: &[u8]) -> Fault {
-    let message = format!("{} changed although all writers should be stopped", DisplayPath(path));
+    let message = format!(
+        "{} changed although all writers should be stopped",
+        DisplayPath(path)
+    );
     Fault::new(FaultKind::Changing, message)
 }
 
 /// The error for a thread that panicked.
 pub(super) fn thread_panicked() -> Fault {
-    Fault::new(FaultKind::Io, "internal error: a thread of the mover panicked")
+    Fault::new(
+        FaultKind::Io,
+        "internal error: a thread of the mover panicked",
+    )
 }
 
-fn target_hashes(channel: &mut Channel, task: &Task<'_>, blocks: &Range<u32>) -> Result<Vec<Hash>, Fault> {
+fn target_hashes(
+    channel: &mut Channel,
+    task: &Task<'_>,
+    blocks: &Range<u32>,
+) -> Result<Vec<Hash>, Fault> {
     match &task.basis {
         Basis::Nothing => Ok(vec![HOLE; blocks.len()]),
         Basis::Known(hashes) => Ok(blocks.clone().map(|index| hashes.get(index)).collect()),
         Basis::RequestHashes => {
-            channel.send(&Frame::RequestHashes { file: task.at, blocks: blocks.clone() })?;
+            channel.send(&Frame::RequestHashes {
+                file: task.at,
+                blocks: blocks.clone(),
+            })?;
             match channel.receive()? {
                 Frame::Hashes(hashes) if hashes.len() == blocks.len() => Ok(hashes),
                 other => Err(unexpected(&other)),
@@ -267,7 +319,14 @@ fn queue_hole(
 }
 
 fn flush_holes(channel: &mut Channel, task: &Task<'_>, holes: &Range<u32>) -> Result<(), Fault> {
-    if holes.start < holes.end { channel.send(&Frame::Holes { file: task.at, blocks: holes.clone() }) } else { Ok(()) }
+    if holes.start < holes.end {
+        channel.send(&Frame::Holes {
+            file: task.at,
+            blocks: holes.clone(),
+        })
+    } else {
+        Ok(())
+    }
 }
 
 fn send_block(
@@ -289,6 +348,11 @@ fn send_block(
         buffer.copy_within(part.start as usize..part.end as usize, length);
         length += part.len();
     }
-    channel.send(&Frame::Block { file: task.at, index, parts, bytes: &buffer[..length] })?;
+    channel.send(&Frame::Block {
+        file: task.at,
+        index,
+        parts,
+        bytes: &buffer[..length],
+    })?;
     Ok(length as u64)
 }

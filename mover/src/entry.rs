@@ -65,8 +65,14 @@ impl Metadata {
             mode: u32::from(found.stx_mode) & PERMISSIONS,
             owner: found.stx_uid,
             group: found.stx_gid,
-            accessed: Time { seconds: found.stx_atime.tv_sec, nanoseconds: found.stx_atime.tv_nsec },
-            modified: Time { seconds: found.stx_mtime.tv_sec, nanoseconds: found.stx_mtime.tv_nsec },
+            accessed: Time {
+                seconds: found.stx_atime.tv_sec,
+                nanoseconds: found.stx_atime.tv_nsec,
+            },
+            modified: Time {
+                seconds: found.stx_mtime.tv_sec,
+                nanoseconds: found.stx_mtime.tv_nsec,
+            },
             attributes,
         }
     }
@@ -80,17 +86,27 @@ impl Metadata {
             (self.modified == other.modified, "modification time"),
             (self.attributes == other.attributes, "extended attributes"),
         ];
-        checks.iter().find(|(equal, _)| !equal).map(|(_, what)| *what)
+        checks
+            .iter()
+            .find(|(equal, _)| !equal)
+            .map(|(_, what)| *what)
     }
 }
 
 impl Kind {
     /// Returns the type of an entry. The caller reads the target of a symbolic link.
     pub(super) fn of(found: &Statx, target: Vec<u8>) -> Option<Self> {
-        let device = |node| Self::Device { node, major: found.stx_rdev_major, minor: found.stx_rdev_minor };
+        let device = |node| Self::Device {
+            node,
+            major: found.stx_rdev_major,
+            minor: found.stx_rdev_minor,
+        };
         Some(match FileType::from_raw_mode(found.stx_mode.into()) {
             FileType::Directory => Self::Directory,
-            FileType::RegularFile => Self::File { size: found.stx_size, first_link: None },
+            FileType::RegularFile => Self::File {
+                size: found.stx_size,
+                first_link: None,
+            },
             FileType::Symlink => Self::Symlink { target },
             FileType::Fifo => Self::Fifo,
             FileType::CharacterDevice => device(Node::Character),
@@ -100,7 +116,8 @@ impl Kind {
         })
     }
 
-    /// Returns whether an existing entry can be reused for the other one instead of being created again.
+    /// Returns whether an existing entry can be reused for the other one instead of being created
+    /// again.
     pub(super) fn is_reusable_for(&self, other: &Self) -> bool {
         matches!((self, other), (Self::File { .. }, Self::File { .. })) || self == other
     }

@@ -1,4 +1,5 @@
-//! Events of a mover: one line of JSON on stdout each. The last one is `done`, `received`, `manifest` or `failed`.
+//! Events of a mover: one line of JSON on stdout each. The last one is `done`, `received`,
+//! `manifest` or `failed`.
 
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +59,8 @@ pub enum Stage {
 pub enum ChangeRule {
     /// By size, inode and times: on this file system every write updates a file's times.
     Times,
-    /// By reading every file: nothing is known about the times of this file system, or a full verification was requested.
+    /// By reading every file: nothing is known about the times of this file system, or a full
+    /// verification was requested.
     Content,
 }
 
@@ -76,7 +78,8 @@ pub struct Contents {
     pub fifos: u64,
     /// Device nodes.
     pub devices: u64,
-    /// Sockets. They are not copied, because they are useless without the process that created them.
+    /// Sockets. They are not copied, because they are useless without the process that created
+    /// them.
     pub sockets: u64,
     /// Additional names of files with several hard links.
     pub links: u64,
@@ -120,7 +123,8 @@ pub struct Outcome {
     pub removed: u64,
     /// Files that disappeared or changed size while they were read; the next pass reads them again.
     pub unsettled: u64,
-    /// After a final pass: the fingerprint of the source, as `manifest` reports it until anything changes there.
+    /// After a final pass: the fingerprint of the source, as `manifest` reports it until anything
+    /// changes there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
     /// Duration of each stage.
@@ -147,7 +151,11 @@ pub struct Seconds {
 
 /// One event, printed as one line on stdout.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "event", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[serde(
+    tag = "event",
+    rename_all = "camelCase",
+    rename_all_fields = "camelCase"
+)]
 pub enum Event {
     /// The receiver accepts connections.
     Listening {

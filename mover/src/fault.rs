@@ -1,4 +1,5 @@
-//! The errors of a mover: a code for the plugin and a message for people. Anything that cannot be copied is an error; nothing is skipped.
+//! The errors of a mover: a code for the plugin and a message for people. Anything that cannot be
+//! copied is an error; nothing is skipped.
 
 use std::fmt;
 
@@ -22,13 +23,20 @@ pub(super) struct DisplayPath<'a>(pub(super) &'a [u8]);
 
 impl fmt::Display for DisplayPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() { f.write_str(".") } else { f.write_str(&String::from_utf8_lossy(self.0)) }
+        if self.0.is_empty() {
+            f.write_str(".")
+        } else {
+            f.write_str(&String::from_utf8_lossy(self.0))
+        }
     }
 }
 
 impl Fault {
     pub(super) fn new(kind: FaultKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self {
+            kind,
+            message: message.into(),
+        }
     }
 
     /// The other side sent an invalid message.
@@ -48,7 +56,14 @@ impl Fault {
 
     /// Marks an I/O error as one of the source volume.
     pub(super) fn of_source(self) -> Self {
-        if self.kind == FaultKind::Io { Self { kind: FaultKind::Unreadable, ..self } } else { self }
+        if self.kind == FaultKind::Io {
+            Self {
+                kind: FaultKind::Unreadable,
+                ..self
+            }
+        } else {
+            self
+        }
     }
 
     /// A system call failed.
@@ -59,6 +74,9 @@ impl Fault {
             Errno::OPNOTSUPP => FaultKind::Unsupported,
             _ => FaultKind::Io,
         };
-        Self::new(kind, format!("cannot {action}: {}", std::io::Error::from(errno)))
+        Self::new(
+            kind,
+            format!("cannot {action}: {}", std::io::Error::from(errno)),
+        )
     }
 }

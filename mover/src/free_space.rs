@@ -1,4 +1,5 @@
-//! Checks the free space of the target before the first byte is written: a disk that fills up later costs the whole copy.
+//! Checks the free space of the target before the first byte is written: a disk that fills up later
+//! costs the whole copy.
 
 use rustix::fs::fstatvfs;
 
@@ -10,17 +11,27 @@ use super::walk::ScannedEntry;
 /// The same tree takes more space on some file systems: 1/20 is added.
 const MARGIN: u64 = 20;
 
-/// Refuses a copy that does not fit. Space that the target already uses for the copy counts as free.
-pub(super) fn check(root: &Root, existing: &[ScannedEntry], allocated: u64, inodes: u64) -> Result<(), Fault> {
-    let free = fstatvfs(root.fd()).map_err(|errno| Fault::system("read the free space of the target", errno))?;
-    let used = existing.iter().map(|scanned| scanned.allocated / u64::from(scanned.names.max(1))).sum();
+/// Refuses a copy that does not fit. Space that the target already uses for the copy counts as
+/// free.
+pub(super) fn check(
+    root: &Root,
+    existing: &[ScannedEntry],
+    allocated: u64,
+    inodes: u64,
+) -> Result<(), Fault> {
+    let free = fstatvfs(root.fd())
+        .map_err(|errno| Fault::system("read the free space of the target", errno))?;
+    let used = existing
+        .iter()
+        .map(|scanned| scanned.allocated / u64::from(scanned.names.max(1)))
+        .sum();
     let as_root = rustix::process::geteuid().is_root();
     let blocks = if as_root { free.f_bfree } else { free.f_bavail };
     let available = blocks.saturating_mul(free.f_frsize);
     if let Some(missing) = missing(allocated, used, available) {
         let message = format!(
-            "the target has {available} bytes free and already holds {used}; the source needs {allocated}: \
-             {missing} more required, including a margin of 5%"
+            "the target has {available} bytes free and already holds {used}; the source needs \
+             {allocated}: {missing} more required, including a margin of 5%"
         );
         return Err(Fault::new(FaultKind::NoSpace, message));
     }
@@ -28,8 +39,10 @@ pub(super) fn check(root: &Root, existing: &[ScannedEntry], allocated: u64, inod
     if free.f_files > 0
         && let Some(missing) = missing(inodes, existing.len() as u64, free.f_ffree)
     {
-        let message =
-            format!("the target has {} free inodes, the source needs {inodes}: {missing} more required", free.f_ffree);
+        let message = format!(
+            "the target has {} free inodes, the source needs {inodes}: {missing} more required",
+            free.f_ffree
+        );
         return Err(Fault::new(FaultKind::NoSpace, message));
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The hashes of all blocks of a file. Holes take almost no memory, so a sparse file costs only as much as its data.
+//! The hashes of all blocks of a file. Holes take almost no memory, so a sparse file costs only as
+//! much as its data.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,11 @@ impl Default for UnitHashes {
 
 impl From<Vec<Hash>> for UnitHashes {
     fn from(hashes: Vec<Hash>) -> Self {
-        if hashes.iter().all(|hash| *hash == HOLE) { Self::Holes(hashes.len()) } else { Self::Data(hashes) }
+        if hashes.iter().all(|hash| *hash == HOLE) {
+            Self::Holes(hashes.len())
+        } else {
+            Self::Data(hashes)
+        }
     }
 }
 
@@ -48,18 +53,26 @@ impl FileHashes {
 
     /// Makes the hash of a block unknown, so that the block is sent again.
     pub(super) fn forget(&mut self, index: u32) {
-        let Some(unit) = self.0.get_mut((index / UNIT) as usize) else { return };
+        let Some(unit) = self.0.get_mut((index / UNIT) as usize) else {
+            return;
+        };
         let mut hashes = match std::mem::take(unit) {
             UnitHashes::Holes(count) => vec![HOLE; count],
             UnitHashes::Data(hashes) => hashes,
         };
-        hashes.iter_mut().skip((index % UNIT) as usize).take(1).for_each(|hash| *hash = UNKNOWN);
+        hashes
+            .iter_mut()
+            .skip((index % UNIT) as usize)
+            .take(1)
+            .for_each(|hash| *hash = UNKNOWN);
         *unit = hashes.into();
     }
 
     /// Returns whether every hash is known.
     pub(super) fn are_known(&self) -> bool {
-        self.0.iter().all(|unit| !matches!(unit, UnitHashes::Data(hashes) if hashes.contains(&UNKNOWN)))
+        self.0
+            .iter()
+            .all(|unit| !matches!(unit, UnitHashes::Data(hashes) if hashes.contains(&UNKNOWN)))
     }
 }
 
@@ -73,9 +86,15 @@ mod tests {
         hashes.push(vec![HOLE; UNIT as usize].into());
         hashes.push(vec![HOLE, [7; 16]].into());
         assert_eq!(hashes.0[0], UnitHashes::Holes(UNIT as usize));
-        assert_eq!([3, UNIT, UNIT + 1, UNIT + 2].map(|index| hashes.get(index)), [HOLE, HOLE, [7; 16], UNKNOWN]);
+        assert_eq!(
+            [3, UNIT, UNIT + 1, UNIT + 2].map(|index| hashes.get(index)),
+            [HOLE, HOLE, [7; 16], UNKNOWN]
+        );
         assert!(hashes.are_known());
         hashes.forget(3);
-        assert_eq!((hashes.get(3), hashes.get(4), hashes.are_known()), (UNKNOWN, HOLE, false));
+        assert_eq!(
+            (hashes.get(3), hashes.get(4), hashes.are_known()),
+            (UNKNOWN, HOLE, false)
+        );
     }
 }

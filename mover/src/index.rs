@@ -1,8 +1,9 @@
-//! The sender's index: for each file its metadata, the hash of every block sent, and which blocks were never read back. It is a file
-//! outside the volume.
+//! The sender's index: for each file its metadata, the hash of every block sent, and which blocks
+//! were never read back. It is a file outside the volume.
 //!
-//! It is valid only after a completed pass. During a pass it has another name; a sender that finds it under that name requests the
-//! hashes from the target instead. A lost index costs time, never correctness.
+//! It is valid only after a completed pass. During a pass it has another name; a sender that finds
+//! it under that name requests the hashes from the target instead. A lost index costs time, never
+//! correctness.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -39,23 +40,41 @@ pub(super) struct Record {
 impl Record {
     /// Creates a record from the metadata before the file is read.
     pub(super) fn of(scanned: &ScannedEntry) -> Self {
-        let size = if let Kind::File { size, .. } = scanned.entry.kind { size } else { 0 };
+        let size = if let Kind::File { size, .. } = scanned.entry.kind {
+            size
+        } else {
+            0
+        };
         let (modified, changed) = (scanned.entry.metadata.modified, scanned.changed);
-        Self { size, inode: scanned.inode, modified, changed, blocks: FileHashes::default(), unverified: Vec::new() }
+        Self {
+            size,
+            inode: scanned.inode,
+            modified,
+            changed,
+            blocks: FileHashes::default(),
+            unverified: Vec::new(),
+        }
     }
 
     /// Returns whether the metadata is unchanged and all hashes are known.
     pub(super) fn matches(&self, scanned: &ScannedEntry) -> bool {
         let now = Self::of(scanned);
-        (now.size, now.inode, now.modified, now.changed) == (self.size, self.inode, self.modified, self.changed)
+        (now.size, now.inode, now.modified, now.changed)
+            == (self.size, self.inode, self.modified, self.changed)
             && self.blocks.are_known()
     }
 
     /// Marks blocks as sent but not read back.
     pub(super) fn mark_unverified(&mut self, blocks: Range<u32>) {
-        let at = self.unverified.partition_point(|range| range.end < blocks.start);
+        let at = self
+            .unverified
+            .partition_point(|range| range.end < blocks.start);
         let mut joined = blocks;
-        while let Some(next) = self.unverified.get(at).filter(|next| next.start <= joined.end) {
+        while let Some(next) = self
+            .unverified
+            .get(at)
+            .filter(|next| next.start <= joined.end)
+        {
             joined = joined.start.min(next.start)..joined.end.max(next.end);
             self.unverified.remove(at);
         }
@@ -85,8 +104,9 @@ impl Index {
 
     /// Decodes an index; `None` if it is damaged.
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (content, _) =
-            bytes.split_last_chunk().filter(|(content, sum)| blake3::hash(content).as_bytes() == *sum)?;
+        let (content, _) = bytes
+            .split_last_chunk()
+            .filter(|(content, sum)| blake3::hash(content).as_bytes() == *sum)?;
         postcard::from_bytes(content.strip_prefix(MAGIC)?).ok()
     }
 }
@@ -111,14 +131,24 @@ impl IndexFile {
     pub(super) fn at(path: &Path) -> Result<Self, Fault> {
         let lock = with_suffix(path, "lock");
         let file = File::create(&lock).map_err(|error| index_error("write", &lock, &error))?;
-        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover uses the index {}", path.display())))?;
-        Ok(Self { path: path.to_owned(), _lock: file })
+        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| {
+            Fault::new(
+                FaultKind::Busy,
+                format!("another mover uses the index {}", path.display()),
+            )
+        })?;
+        Ok(Self {
+            path: path.to_owned(),
+            _lock: file,
+        })
     }
 
     /// Reads the index of an earlier pass. A damaged index is ignored.
     pub(super) fn load(&self, volume: u64) -> Result<Option<LoadedIndex>, Fault> {
-        for (path, trusted) in [(self.path.clone(), true), (with_suffix(&self.path, "open"), false)] {
+        for (path, trusted) in [
+            (self.path.clone(), true),
+            (with_suffix(&self.path, "open"), false),
+        ] {
             match fs::read(&path) {
                 Ok(bytes) => {
                     let index = Index::decode(&bytes).filter(|index| index.volume == volume);
@@ -133,7 +163,8 @@ impl IndexFile {
 
     /// Marks the index as invalid until the pass completes.
     pub(super) fn open(&self) -> Result<(), Fault> {
-        let renamed = fs::rename(&self.path, with_suffix(&self.path, "open")).and_then(|()| self.sync());
+        let renamed =
+            fs::rename(&self.path, with_suffix(&self.path, "open")).and_then(|()| self.sync());
         match renamed {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             renamed => renamed.map_err(|error| index_error("rename", &self.path, &error)),
@@ -157,7 +188,10 @@ impl IndexFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let directory = self
+            .path
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
         File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
     }
 }
@@ -170,7 +204,10 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 fn index_error(action: &str, path: &Path, error: &io::Error) -> Fault {
-    Fault::new(FaultKind::Io, format!("cannot {action} the index {}: {error}", path.display()))
+    Fault::new(
+        FaultKind::Io,
+        format!("cannot {action} the index {}: {error}", path.display()),
+    )
 }
 
 #[cfg(test)]
@@ -180,13 +217,30 @@ mod tests {
     use crate::event::FaultKind;
 
     fn index() -> Index {
-        let time = Time { seconds: 5, nanoseconds: 6 };
+        let time = Time {
+            seconds: 5,
+            nanoseconds: 6,
+        };
         let mut blocks = crate::hashes::FileHashes::default();
         blocks.push(vec![[1; 16], [0; 16], [3; 16]].into());
-        let record =
-            Record { size: 300_000, inode: 12, modified: time, changed: time, blocks, unverified: vec![0..1, 2..3] };
-        let records = [(b"base/\xff".to_vec(), record), (b"empty".to_vec(), Record::default())].into();
-        Index { started: PassStart::default(), volume: 77, records }
+        let record = Record {
+            size: 300_000,
+            inode: 12,
+            modified: time,
+            changed: time,
+            blocks,
+            unverified: vec![0..1, 2..3],
+        };
+        let records = [
+            (b"base/\xff".to_vec(), record),
+            (b"empty".to_vec(), Record::default()),
+        ]
+        .into();
+        Index {
+            started: PassStart::default(),
+            volume: 77,
+            records,
+        }
     }
 
     #[test]
@@ -228,6 +282,9 @@ mod tests {
         }
         assert_eq!(record.unverified, [1..3, 5..12]);
         record.mark_unverified(0..20);
-        assert_eq!((record.unverified.len(), record.unverified[0].clone()), (1, 0..20));
+        assert_eq!(
+            (record.unverified.len(), record.unverified[0].clone()),
+            (1, 0..20)
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! One-time keys: each mover has its own key pair and trusts only the public key of the other one.
 //!
-//! The plugin generates both pairs for one session and passes them over exec stdin. They are never written anywhere.
+//! The plugin generates both pairs for one session and passes them over exec stdin. They are never
+//! written anywhere.
 
 use std::fmt;
 
@@ -9,7 +10,9 @@ use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// DER prefix of the 32 bytes of an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410).
-const SPKI_HEAD: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
+const SPKI_HEAD: [u8; 12] = [
+    0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
+];
 
 /// An Ed25519 public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +39,8 @@ pub struct KeyPair {
 impl KeyPair {
     /// Generates a new pair.
     pub fn generate() -> Result<Self, NoRandomness> {
-        let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| NoRandomness)?;
+        let document =
+            Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| NoRandomness)?;
         let private = PrivateKey(document.as_ref().to_vec());
         let public = private.public().ok_or(NoRandomness)?;
         Ok(Self { private, public })
@@ -62,7 +66,8 @@ impl fmt::Debug for PrivateKey {
 }
 
 impl PublicKey {
-    /// Returns the key as a `SubjectPublicKeyInfo`, the form in which TLS carries raw public keys (RFC 7250).
+    /// Returns the key as a `SubjectPublicKeyInfo`, the form in which TLS carries raw public keys
+    /// (RFC 7250).
     pub fn spki(&self) -> Vec<u8> {
         [SPKI_HEAD.as_slice(), &self.0].concat()
     }
@@ -77,8 +82,12 @@ impl Serialize for PublicKey {
 impl<'de> Deserialize<'de> for PublicKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let bytes = hex::decode(text).ok().and_then(|bytes| bytes.try_into().ok());
-        bytes.map(Self).ok_or_else(|| de::Error::custom("a public key must have 64 hexadecimal digits"))
+        let bytes = hex::decode(text)
+            .ok()
+            .and_then(|bytes| bytes.try_into().ok());
+        bytes
+            .map(Self)
+            .ok_or_else(|| de::Error::custom("a public key must have 64 hexadecimal digits"))
     }
 }
 
@@ -91,7 +100,9 @@ impl Serialize for PrivateKey {
 impl<'de> Deserialize<'de> for PrivateKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The error must not contain the key: it may end up in a log.
-        let key = hex::decode(String::deserialize(deserializer)?).ok().map(Self);
+        let key = hex::decode(String::deserialize(deserializer)?)
+            .ok()
+            .map(Self);
         key.filter(|key| key.public().is_some())
             .ok_or_else(|| de::Error::custom("the private key is not an Ed25519 key as PKCS #8"))
     }
@@ -105,9 +116,15 @@ mod tests {
     fn a_key_pair_survives_json_and_debug_output_hides_it() {
         let pair = KeyPair::generate().unwrap();
         let private = serde_json::to_string(&pair.private).unwrap();
-        assert_eq!(serde_json::from_str::<PrivateKey>(&private).unwrap(), pair.private);
+        assert_eq!(
+            serde_json::from_str::<PrivateKey>(&private).unwrap(),
+            pair.private
+        );
         let public = serde_json::to_string(&pair.public).unwrap();
-        assert_eq!(serde_json::from_str::<PublicKey>(&public).unwrap(), pair.public);
+        assert_eq!(
+            serde_json::from_str::<PublicKey>(&public).unwrap(),
+            pair.public
+        );
         assert!(!format!("{pair:?}").contains(&private[1..20]));
         assert_ne!(KeyPair::generate().unwrap().public, pair.public);
         assert_eq!(pair.public.spki().len(), 44);
@@ -115,8 +132,13 @@ mod tests {
 
     #[test]
     fn an_invalid_key_is_refused_and_not_repeated_in_the_error() {
-        let error = serde_json::from_str::<PrivateKey>("\"5ec2e7\"").unwrap_err().to_string();
-        assert!(error.contains("Ed25519") && !error.contains("5ec2e7"), "{error}");
+        let error = serde_json::from_str::<PrivateKey>("\"5ec2e7\"")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("Ed25519") && !error.contains("5ec2e7"),
+            "{error}"
+        );
         assert!(serde_json::from_str::<PublicKey>("\"00\"").is_err());
     }
 }

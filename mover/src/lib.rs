@@ -1,7 +1,9 @@
-//! The mover: copies a volume from one pod to another, repeatedly while it is in use and once more after its writers stopped.
+//! The mover: copies a volume from one pod to another, repeatedly while it is in use and once more
+//! after its writers stopped.
 //!
-//! It is a separate program, `stateful-mover`, static and Linux only. The plugin copies it into two pods and drives
-//! it: one line of JSON on stdin ([`request`]), lines of JSON on stdout ([`event`]). docs/mover.md describes the protocol.
+//! It is a separate program, `stateful-mover`, static and Linux only. The plugin copies it into two
+//! pods and drives it: one line of JSON on stdin ([`request`]), lines of JSON on stdout
+//! ([`event`]). docs/mover.md describes the protocol.
 //!
 //! ```text
 //! source pod                                       target pod
@@ -9,11 +11,15 @@
 //!             `-> index (block hashes sent, verified or not)        `-> check (reads the target back)
 //! ```
 //!
-//! The plugin uses only [`request`], [`event`], [`key`] and [`program`], on every platform. Nothing else is linked into it.
+//! The plugin uses only [`request`], [`event`], [`key`] and [`program`], on every platform. Nothing
+//! else is linked into it.
 
 #![cfg_attr(
     target_os = "linux",
-    expect(clippy::wildcard_enum_match_arm, reason = "every unexpected message is refused")
+    expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "every unexpected message is refused"
+    )
 )]
 
 pub mod event;

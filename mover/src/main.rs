@@ -6,7 +6,11 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     use kubectl_stateful_mover::command;
 
-    command::main(std::env::args_os().collect(), std::io::stdin().lock(), Box::new(std::io::stdout()))
+    command::main(
+        std::env::args_os().collect(),
+        std::io::stdin().lock(),
+        Box::new(std::io::stdout()),
+    )
 }
 
 /// It runs only on Linux nodes; other platforms build this stub.

@@ -20,7 +20,10 @@ pub(super) fn manifest(request: &ManifestRequest, events: &EventWriter) -> Resul
     let mut scanned = walk(&root, OnVanished::Allowed)?;
     let sockets = remove_sockets(&mut scanned);
     resolve_hard_links(&mut scanned);
-    events.write(&Event::Manifest { contents: contents(&scanned, sockets), fingerprint: fingerprint(&scanned) });
+    events.write(&Event::Manifest {
+        contents: contents(&scanned, sockets),
+        fingerprint: fingerprint(&scanned),
+    });
     Ok(())
 }
 
@@ -33,7 +36,10 @@ pub(super) fn remove_sockets(scanned: &mut Vec<ScannedEntry>) -> u64 {
 
 /// Counts the entries of a listing.
 pub(super) fn contents(scanned: &[ScannedEntry], sockets: u64) -> Contents {
-    let mut contents = Contents { sockets, ..Contents::default() };
+    let mut contents = Contents {
+        sockets,
+        ..Contents::default()
+    };
     let (mut owners, mut groups) = (BTreeSet::new(), BTreeSet::new());
     for one in scanned {
         owners.insert(one.entry.metadata.owner);
@@ -119,7 +125,11 @@ mod tests {
             (b"a", b"", false),
         ];
         for (path, target, expected) in cases {
-            assert_eq!(points_outside(path, target), expected, "{path:?} -> {target:?}");
+            assert_eq!(
+                points_outside(path, target),
+                expected,
+                "{path:?} -> {target:?}"
+            );
         }
     }
 }

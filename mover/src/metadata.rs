@@ -1,5 +1,5 @@
-//! Sets owner, mode, attributes and times of an entry on the target. The order matters: a change of owner clears set-user-ID bits and
-//! capabilities, and every change of contents updates the times.
+//! Sets owner, mode, attributes and times of an entry on the target. The order matters: a change of
+//! owner clears set-user-ID bits and capabilities, and every change of contents updates the times.
 
 use std::os::fd::OwnedFd;
 
@@ -12,15 +12,21 @@ use super::fault::Fault;
 use super::root::entry_path;
 use super::walk::{ScannedEntry, scan_entry};
 
-/// Returns whether an entry is the root of the volume and owned by another user, as provisioners create it for pods that do not run as
-/// root. This process cannot change its metadata, nor could the member.
+/// Returns whether an entry is the root of the volume and owned by another user, as provisioners
+/// create it for pods that do not run as root. This process cannot change its metadata, nor could
+/// the member.
 pub(super) fn is_foreign_root(entry: &Entry) -> bool {
     let euid = rustix::process::geteuid();
     entry.path.is_empty() && !euid.is_root() && entry.metadata.owner != euid.as_raw()
 }
 
 /// Sets everything that differs from `found`, the current state of the entry.
-pub(super) fn set(directory: &OwnedFd, name: &[u8], desired: &Entry, found: ScannedEntry) -> Result<(), Fault> {
+pub(super) fn set(
+    directory: &OwnedFd,
+    name: &[u8],
+    desired: &Entry,
+    found: ScannedEntry,
+) -> Result<(), Fault> {
     if is_foreign_root(desired) && is_foreign_root(&found.entry) {
         return Ok(());
     }
@@ -39,29 +45,41 @@ pub(super) fn set(directory: &OwnedFd, name: &[u8], desired: &Entry, found: Scan
             .metadata;
     }
     if found.mode != goal.mode && !is_link {
-        chmod(directory, name, goal.mode).map_err(|errno| Fault::at("set the mode of", path, errno))?;
+        chmod(directory, name, goal.mode)
+            .map_err(|errno| Fault::at("set the mode of", path, errno))?;
     }
     if found.attributes != goal.attributes {
         attribute::write(directory, name, &goal.attributes, &found.attributes)
             .map_err(|errno| Fault::at("set the extended attributes of", path, errno))?;
     }
     if found.modified != goal.modified {
-        set_times(directory, name, goal).map_err(|errno| Fault::at("set the times of", path, errno))?;
+        set_times(directory, name, goal)
+            .map_err(|errno| Fault::at("set the times of", path, errno))?;
     }
     Ok(())
 }
 
 fn chown(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
     let (owner, group) = (Uid::from_raw(goal.owner), Gid::from_raw(goal.group));
-    rustix::fs::chownat(directory, name, Some(owner), Some(group), AtFlags::SYMLINK_NOFOLLOW)
+    rustix::fs::chownat(
+        directory,
+        name,
+        Some(owner),
+        Some(group),
+        AtFlags::SYMLINK_NOFOLLOW,
+    )
 }
 
 fn set_times(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
-    let times = Timestamps { last_access: goal.accessed.timespec(), last_modification: goal.modified.timespec() };
+    let times = Timestamps {
+        last_access: goal.accessed.timespec(),
+        last_modification: goal.modified.timespec(),
+    };
     rustix::fs::utimensat(directory, name, &times, AtFlags::SYMLINK_NOFOLLOW)
 }
 
-/// Sets the mode of the entry itself, not of the target of a link. `fchmodat2` exists only since Linux 6.6.
+/// Sets the mode of the entry itself, not of the target of a link. `fchmodat2` exists only since
+/// Linux 6.6.
 pub(super) fn chmod(directory: &OwnedFd, name: &[u8], mode: u32) -> Result<(), Errno> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let entry = rustix::fs::openat(directory, name, flags, Mode::empty())?;

@@ -1,6 +1,8 @@
-//! One pass: list the source, reconcile the target, send changed blocks. A final pass also verifies and compares both sides.
+//! One pass: list the source, reconcile the target, send changed blocks. A final pass also verifies
+//! and compares both sides.
 //!
-//! Every pass after the first one compares both trees, so that a final pass does nothing that has not been tried and timed before.
+//! Every pass after the first one compares both trees, so that a final pass does nothing that has
+//! not been tried and timed before.
 
 use std::collections::HashMap;
 use std::net::TcpStream;
@@ -64,7 +66,10 @@ pub(super) fn send(request: &SendRequest, events: &EventWriter) -> Result<(), Fa
     let rule = change_rule(&root, request);
     let (scanned, sockets) = list(&root, request.pass)?;
     let contents = contents(&scanned, sockets);
-    events.write(&Event::Scanned { contents: contents.clone(), rule });
+    events.write(&Event::Scanned {
+        contents: contents.clone(),
+        rule,
+    });
     let found = index_file.load(volume)?;
     let scan = stopwatch.lap();
     let config = tls::client(&request.key, &request.peer)?;
@@ -79,15 +84,30 @@ pub(super) fn send(request: &SendRequest, events: &EventWriter) -> Result<(), Fa
         rule,
         started,
         // During a final pass the member is down, and does not need its disk.
-        throttle: Throttle::new(request.bytes_per_second.filter(|_| request.pass == PassKind::Live)),
+        throttle: Throttle::new(
+            request
+                .bytes_per_second
+                .filter(|_| request.pass == PassKind::Live),
+        ),
         counters: ProgressCounters::default(),
-        outcome: outcome(Some(request.pass), rule, Seconds { scan, ..Seconds::default() }),
+        outcome: outcome(
+            Some(request.pass),
+            rule,
+            Seconds {
+                scan,
+                ..Seconds::default()
+            },
+        ),
         stopwatch,
     };
     index_file.open()?;
     match pass.run(&config, contents.allocated_bytes, found) {
         Ok(records) => {
-            index_file.save(&Index { started, volume, records })?;
+            index_file.save(&Index {
+                started,
+                volume,
+                records,
+            })?;
             pass.end()?;
             events.write(&Event::Done(pass.outcome));
             Ok(())
@@ -106,12 +126,17 @@ pub(super) fn verify_only(request: &SendRequest, events: &EventWriter) -> Result
     let index_file = IndexFile::at(&request.index)?;
     let found = index_file.load(volume)?.filter(|found| found.trusted);
     let mut index = found.map(|found| found.index).ok_or_else(|| {
-        let message = "cannot verify: no pass has completed, so the expected data is unknown; run `send` first";
+        let message = "cannot verify: no pass has completed, so the expected data is unknown; run \
+                       `send` first";
         Fault::new(FaultKind::Request, message)
     })?;
     let config = tls::client(&request.key, &request.peer)?;
     let mut control = connect(request, &config, 0)?;
-    control.send(&Frame::Begin { purpose: Purpose::Verify, allocated: 0, inodes: 0 })?;
+    control.send(&Frame::Begin {
+        purpose: Purpose::Verify,
+        allocated: 0,
+        inodes: 0,
+    })?;
     control.send(&Frame::Listed)?;
     match control.receive()? {
         Frame::Reconciled { .. } => {}
@@ -122,7 +147,12 @@ pub(super) fn verify_only(request: &SendRequest, events: &EventWriter) -> Result
     let counters = ProgressCounters::default();
     let amount = amount(&index.records, request.verify);
     let verified = counters.report_while(events, Stage::Verify, amount, || {
-        verify(&mut streams, &mut index.records, request.verify, &counters.bytes)
+        verify(
+            &mut streams,
+            &mut index.records,
+            request.verify,
+            &counters.bytes,
+        )
     })?;
     index_file.save(&index)?;
     for channel in streams.iter_mut().chain([&mut control]) {
@@ -131,13 +161,20 @@ pub(super) fn verify_only(request: &SendRequest, events: &EventWriter) -> Result
     }
     if verified.different_blocks > 0 {
         let message = format!(
-            "{} blocks of {} files differ on the target from the data sent; the next pass sends them again",
+            "{} blocks of {} files differ on the target from the data sent; the next pass sends \
+             them again",
             verified.different_blocks, verified.different_files
         );
         return Err(Fault::new(FaultKind::Mismatch, message));
     }
-    let seconds = Seconds { verify: stopwatch.elapsed_seconds(), ..Seconds::default() };
-    let outcome = Outcome { bytes_verified: verified.bytes, ..outcome(None, change_rule(&root, request), seconds) };
+    let seconds = Seconds {
+        verify: stopwatch.elapsed_seconds(),
+        ..Seconds::default()
+    };
+    let outcome = Outcome {
+        bytes_verified: verified.bytes,
+        ..outcome(None, change_rule(&root, request), seconds)
+    };
     events.write(&Event::Done(outcome));
     Ok(())
 }
@@ -160,12 +197,19 @@ fn outcome(pass: Option<PassKind>, rule: ChangeRule, seconds: Seconds) -> Outcom
 }
 
 fn volume_id(root: &Root) -> Result<u64, Fault> {
-    let found = stat(root.fd(), b".").map_err(|errno| Fault::system("read the metadata of the volume", errno))?;
-    Ok(found.stx_ino ^ (u64::from(found.stx_dev_major) << 48) ^ (u64::from(found.stx_dev_minor) << 32))
+    let found = stat(root.fd(), b".")
+        .map_err(|errno| Fault::system("read the metadata of the volume", errno))?;
+    Ok(found.stx_ino
+        ^ (u64::from(found.stx_dev_major) << 48)
+        ^ (u64::from(found.stx_dev_minor) << 32))
 }
 
 fn change_rule(root: &Root, request: &SendRequest) -> ChangeRule {
-    if root.is_trusted && request.verify != Extent::Full { ChangeRule::Times } else { ChangeRule::Content }
+    if root.is_trusted && request.verify != Extent::Full {
+        ChangeRule::Times
+    } else {
+        ChangeRule::Content
+    }
 }
 
 fn list(root: &Root, pass_kind: PassKind) -> Result<(Vec<ScannedEntry>, u64), Fault> {
@@ -179,14 +223,24 @@ fn list(root: &Root, pass_kind: PassKind) -> Result<(Vec<ScannedEntry>, u64), Fa
     Ok((scanned, sockets))
 }
 
-fn connect(request: &SendRequest, config: &Arc<ClientConfig>, stream: u32) -> Result<Channel, Fault> {
-    let tcp = TcpStream::connect_timeout(&request.connect, CONNECT_TIMEOUT)
-        .map_err(|error| Fault::connection(&format!("cannot connect to {}", request.connect), &error))?;
+fn connect(
+    request: &SendRequest,
+    config: &Arc<ClientConfig>,
+    stream: u32,
+) -> Result<Channel, Fault> {
+    let tcp = TcpStream::connect_timeout(&request.connect, CONNECT_TIMEOUT).map_err(|error| {
+        Fault::connection(&format!("cannot connect to {}", request.connect), &error)
+    })?;
     Channel::connect(tcp, Arc::clone(config), stream)
 }
 
-fn connect_streams(request: &SendRequest, config: &Arc<ClientConfig>) -> Result<Vec<Channel>, Fault> {
-    (1..=request.streams.clamp(1, MAX_STREAMS)).map(|stream| connect(request, config, stream)).collect()
+fn connect_streams(
+    request: &SendRequest,
+    config: &Arc<ClientConfig>,
+) -> Result<Vec<Channel>, Fault> {
+    (1..=request.streams.clamp(1, MAX_STREAMS))
+        .map(|stream| connect(request, config, stream))
+        .collect()
 }
 
 impl<'a> Pass<'a> {
@@ -222,13 +276,18 @@ impl<'a> Pass<'a> {
     fn send_listing(&mut self, allocated: u64) -> Result<HashMap<u32, ExistingFile>, Fault> {
         let entries = self.scanned.iter().map(|scanned| &scanned.entry);
         let inodes = inodes(entries.clone());
-        self.control.send(&Frame::Begin { purpose: Purpose::Copy(self.request.pass), allocated, inodes })?;
+        self.control.send(&Frame::Begin {
+            purpose: Purpose::Copy(self.request.pass),
+            allocated,
+            inodes,
+        })?;
         let (mut batch, mut encoded) = (Vec::new(), Vec::new());
         for entry in entries {
             encode(entry, &mut encoded);
             batch.push(entry.clone());
             if encoded.len() >= BATCH_BYTES {
-                self.control.send(&Frame::Entries(std::mem::take(&mut batch)))?;
+                self.control
+                    .send(&Frame::Entries(std::mem::take(&mut batch)))?;
                 encoded.clear();
             }
         }
@@ -237,7 +296,9 @@ impl<'a> Pass<'a> {
         let mut existing = HashMap::new();
         loop {
             match self.control.receive()? {
-                Frame::Existing(files) => existing.extend(files.into_iter().map(|file| (file.file, file))),
+                Frame::Existing(files) => {
+                    existing.extend(files.into_iter().map(|file| (file.file, file)))
+                }
                 Frame::Reconciled { removed } => {
                     self.outcome.removed = removed;
                     return Ok(existing);
@@ -253,22 +314,36 @@ impl<'a> Pass<'a> {
         found: Option<LoadedIndex>,
         existing: &HashMap<u32, ExistingFile>,
     ) -> (HashMap<Vec<u8>, Record>, Vec<Task<'a>>) {
-        let (mut before, trusted) = found.map_or_else(Default::default, |found| (found.index, found.trusted));
-        let since = before.started.writes_ended_before(self.started, self.request.write_seconds);
+        let (mut before, trusted) =
+            found.map_or_else(Default::default, |found| (found.index, found.trusted));
+        let since = before
+            .started
+            .writes_ended_before(self.started, self.request.write_seconds);
         let since = since.filter(|_| self.rule == ChangeRule::Times);
         let (mut records, mut tasks) = (HashMap::new(), Vec::new());
         for (at, scanned) in (0_u32..).zip(self.scanned) {
-            if !matches!(scanned.entry.kind, Kind::File { first_link: None, .. }) {
+            if !matches!(
+                scanned.entry.kind,
+                Kind::File {
+                    first_link: None,
+                    ..
+                }
+            ) {
                 continue;
             }
             let record = before.records.remove(&scanned.entry.path);
             let existing = existing.get(&at);
-            // A record is valid only if the target's file has the size and time that the last pass set.
+            // A record is valid only if the target's file has the size and time that the last pass
+            // set.
             let record = record.filter(|record| {
-                existing.is_some_and(|existing| (existing.size, existing.modified) == (record.size, record.modified))
+                existing.is_some_and(|existing| {
+                    (existing.size, existing.modified) == (record.size, record.modified)
+                })
             });
             let basis = match (record, existing) {
-                (Some(record), _) if since.is_some_and(|since| is_unchanged(&record, scanned, since)) => {
+                (Some(record), _)
+                    if since.is_some_and(|since| is_unchanged(&record, scanned, since)) =>
+                {
                     records.insert(scanned.entry.path.clone(), record);
                     continue;
                 }
@@ -285,12 +360,22 @@ impl<'a> Pass<'a> {
         (records, tasks)
     }
 
-    fn copy(&mut self, tasks: &[Task<'_>], records: &mut HashMap<Vec<u8>, Record>) -> Result<(), Fault> {
-        let copy =
-            Copy { root: &self.root, pass_kind: self.request.pass, throttle: &self.throttle, counters: &self.counters };
+    fn copy(
+        &mut self,
+        tasks: &[Task<'_>],
+        records: &mut HashMap<Vec<u8>, Record>,
+    ) -> Result<(), Fault> {
+        let copy = Copy {
+            root: &self.root,
+            pass_kind: self.request.pass,
+            throttle: &self.throttle,
+            counters: &self.counters,
+        };
         let total = (tasks.len() as u64, tasks.iter().map(Task::size).sum());
         let streams = &mut self.streams;
-        let copied = self.counters.report_while(self.events, Stage::Copy, total, || copy.run(streams, tasks))?;
+        let copied = self
+            .counters
+            .report_while(self.events, Stage::Copy, total, || copy.run(streams, tasks))?;
         self.outcome.files_read += tasks.len() as u64;
         for (task, copied) in tasks.iter().zip(copied) {
             self.outcome.files_changed += u64::from(!copied.sent.is_empty());
@@ -329,7 +414,8 @@ impl<'a> Pass<'a> {
             }
             if round == MAX_REPAIRS {
                 let message = format!(
-                    "{} blocks of {} files differ on the target from the data sent, after {MAX_REPAIRS} repairs",
+                    "{} blocks of {} files differ on the target from the data sent, after \
+                     {MAX_REPAIRS} repairs",
                     verified.different_blocks, verified.different_files
                 );
                 return Err(Fault::new(FaultKind::Mismatch, message));
@@ -346,10 +432,21 @@ impl<'a> Pass<'a> {
     fn repair_tasks(&self, records: &HashMap<Vec<u8>, Record>) -> Vec<Task<'a>> {
         let mut tasks = Vec::new();
         for (at, scanned) in (0_u32..).zip(self.scanned) {
-            if matches!(scanned.entry.kind, Kind::File { first_link: None, .. })
-                && let Some(record) = records.get(&scanned.entry.path).filter(|record| !record.matches(scanned))
+            if matches!(
+                scanned.entry.kind,
+                Kind::File {
+                    first_link: None,
+                    ..
+                }
+            ) && let Some(record) = records
+                .get(&scanned.entry.path)
+                .filter(|record| !record.matches(scanned))
             {
-                tasks.push(Task { at, scanned, basis: Basis::Known(record.blocks.clone()) });
+                tasks.push(Task {
+                    at,
+                    scanned,
+                    basis: Basis::Known(record.blocks.clone()),
+                });
             }
         }
         tasks
@@ -367,18 +464,26 @@ impl<'a> Pass<'a> {
         match differences {
             None => Ok(()),
             Some((count, examples)) => {
-                let message = format!("{count} entries differ between source and target: {}", examples.join(", "));
+                let message = format!(
+                    "{count} entries differ between source and target: {}",
+                    examples.join(", ")
+                );
                 Err(Fault::new(FaultKind::Mismatch, message))
             }
         }
     }
 
-    /// Lists the source again: any change since the pass began means that a process still writes to it.
+    /// Lists the source again: any change since the pass began means that a process still writes to
+    /// it.
     fn require_source_unchanged(&mut self) -> Result<(), Fault> {
         let (now, _) = list(&self.root, PassKind::Final)?;
         self.outcome.seconds.scan += self.stopwatch.lap();
         self.outcome.fingerprint = Some(fingerprint(&now));
-        let moved = self.scanned.iter().zip(&now).find(|(before, after)| before.version() != after.version());
+        let moved = self
+            .scanned
+            .iter()
+            .zip(&now)
+            .find(|(before, after)| before.version() != after.version());
         match moved {
             Some((before, _)) => Err(source_changed(&before.entry.path)),
             None if self.scanned.len() != now.len() => Err(source_changed(b"")),
@@ -395,26 +500,40 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Returns whether a file is unchanged: same metadata, and times well before the pass that read it began.
+/// Returns whether a file is unchanged: same metadata, and times well before the pass that read it
+/// began.
 fn is_unchanged(record: &Record, scanned: &ScannedEntry, since: Time) -> bool {
     record.matches(scanned) && scanned.entry.metadata.modified < since && scanned.changed < since
 }
 
 /// Creates the record of a file that was read.
 fn record(task: &Task<'_>, copied: Copied, before: Option<Record>) -> Record {
-    let mut record = Record { blocks: copied.blocks, ..Record::of(task.scanned) };
+    let mut record = Record {
+        blocks: copied.blocks,
+        ..Record::of(task.scanned)
+    };
     // Blocks that did not change keep their verification state.
     let unverified = match (&task.basis, before) {
         (Basis::Known(_), Some(before)) => before.unverified,
         _ => std::iter::once(0..u32::MAX).collect(),
     };
     let count = block::count(record.size);
-    let in_file = unverified.into_iter().map(|range| range.start..range.end.min(count));
-    in_file.filter(|range| !range.is_empty()).for_each(|range| record.mark_unverified(range));
-    copied.sent.into_iter().for_each(|range| record.mark_unverified(range));
+    let in_file = unverified
+        .into_iter()
+        .map(|range| range.start..range.end.min(count));
+    in_file
+        .filter(|range| !range.is_empty())
+        .for_each(|range| record.mark_unverified(range));
+    copied
+        .sent
+        .into_iter()
+        .for_each(|range| record.mark_unverified(range));
     if copied.unsettled {
         // An impossible change time: the next pass reads the file in any case.
-        record.changed = Time { seconds: i64::MIN, nanoseconds: 0 };
+        record.changed = Time {
+            seconds: i64::MIN,
+            nanoseconds: 0,
+        };
     }
     record
 }

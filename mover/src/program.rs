@@ -1,4 +1,5 @@
-//! Finds the mover's executable. It is installed beside the plugin, one file per node architecture, and is static: it runs in any image.
+//! Finds the mover's executable. It is installed beside the plugin, one file per node architecture,
+//! and is static: it runs in any image.
 
 use std::fs;
 use std::io;
@@ -28,14 +29,21 @@ pub enum NoMover {
     },
 }
 
-/// Finds the mover for an architecture (`amd64`, `arm64`) beside the plugin's real executable. krew installs only a symbolic link.
+/// Finds the mover for an architecture (`amd64`, `arm64`) beside the plugin's real executable. krew
+/// installs only a symbolic link.
 pub fn find_mover(executable: &Path, architecture: &str) -> Result<PathBuf, NoMover> {
-    let unreadable = |path: &Path, error| NoMover::Unreadable { path: path.to_owned(), error };
+    let unreadable = |path: &Path, error| NoMover::Unreadable {
+        path: path.to_owned(),
+        error,
+    };
     let real = fs::canonicalize(executable).map_err(|error| unreadable(executable, error))?;
     let path = real.with_file_name(format!("stateful-mover-linux-{architecture}"));
     match fs::read(&path) {
         Ok(program) if is_static(&program, architecture) => Ok(path),
-        Ok(_) => Err(NoMover::Unfit { path, architecture: architecture.to_owned() }),
+        Ok(_) => Err(NoMover::Unfit {
+            path,
+            architecture: architecture.to_owned(),
+        }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(NoMover::Missing(path)),
         Err(error) => Err(unreadable(&path, error)),
     }
@@ -52,16 +60,30 @@ fn is_static(program: &[u8], architecture: &str) -> bool {
         "arm64" => 183,
         _ => return false,
     };
-    let read_u16 = |at: usize| program.get(at..at + 2).map(|bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
+    let read_u16 = |at: usize| {
+        program
+            .get(at..at + 2)
+            .map(|bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8)
+    };
     let header = || {
-        let offset = program.get(32..40)?.try_into().ok().map(u64::from_le_bytes)?;
+        let offset = program
+            .get(32..40)?
+            .try_into()
+            .ok()
+            .map(u64::from_le_bytes)?;
         Some((usize::try_from(offset).ok()?, read_u16(54)?, read_u16(56)?))
     };
     if !program.starts_with(b"\x7fELF\x02\x01") || read_u16(18) != Some(machine) {
         return false;
     }
-    let Some((offset, size, count)) = header() else { return false };
-    let mut kinds = (0..count).map(|number| program.get(offset + number * size..).and_then(|header| header.get(..4)));
+    let Some((offset, size, count)) = header() else {
+        return false;
+    };
+    let mut kinds = (0..count).map(|number| {
+        program
+            .get(offset + number * size..)
+            .and_then(|header| header.get(..4))
+    });
     count > 0 && kinds.all(|kind| kind.is_some_and(|kind| kind != INTERPRETER))
 }
 
@@ -95,14 +117,26 @@ mod tests {
     #[cfg(unix)]
     fn the_mover_is_found_beside_the_real_executable() {
         let directory = tempfile::TempDir::new().unwrap();
-        let (plugin, linked) = (directory.path().join("kubectl-stateful"), directory.path().join("bin"));
+        let (plugin, linked) = (
+            directory.path().join("kubectl-stateful"),
+            directory.path().join("bin"),
+        );
         fs::write(&plugin, b"").unwrap();
         std::os::unix::fs::symlink(&plugin, &linked).unwrap();
-        assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Missing(_))));
+        assert!(matches!(
+            find_mover(&linked, "amd64"),
+            Err(NoMover::Missing(_))
+        ));
         let mover = directory.path().join("stateful-mover-linux-amd64");
         fs::write(&mover, b"#!/bin/sh").unwrap();
-        assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Unfit { .. })));
+        assert!(matches!(
+            find_mover(&linked, "amd64"),
+            Err(NoMover::Unfit { .. })
+        ));
         fs::write(&mover, elf(62, [1, 1])).unwrap();
-        assert_eq!(find_mover(&linked, "amd64").unwrap(), fs::canonicalize(mover).unwrap());
+        assert_eq!(
+            find_mover(&linked, "amd64").unwrap(),
+            fs::canonicalize(mover).unwrap()
+        );
     }
 }

@@ -15,7 +15,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two events of a mover that reports nothing else.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
-/// The output for events. Write errors are ignored: the copy continues between the pods when the plugin is gone.
+/// The output for events. Write errors are ignored: the copy continues between the pods when the
+/// plugin is gone.
 pub(super) struct EventWriter(Mutex<Box<dyn Write + Send>>);
 
 impl EventWriter {
@@ -32,7 +33,8 @@ impl EventWriter {
         }
     }
 
-    /// Runs `work` and reports regularly that it is running, so that the plugin notices a dropped connection.
+    /// Runs `work` and reports regularly that it is running, so that the plugin notices a dropped
+    /// connection.
     pub(super) fn with_heartbeat<T>(&self, work: impl FnOnce() -> T) -> T {
         std::thread::scope(|scope| {
             let (finished, waiting) = channel::<()>();
@@ -100,5 +102,9 @@ impl ProgressCounters {
     reason = "a rate needs no more precision and is never negative"
 )]
 fn rate(bytes: u64, seconds: f64) -> u64 {
-    if seconds > 0.0 { (bytes as f64 / seconds) as u64 } else { 0 }
+    if seconds > 0.0 {
+        (bytes as f64 / seconds) as u64
+    } else {
+        0
+    }
 }

@@ -21,8 +21,8 @@ use super::root::Root;
 use super::session::Session;
 use super::tls;
 
-/// Maximum number of connections, including unauthenticated ones, from the address of the sender and from all others. Others are served
-/// as well, because a network may translate the address.
+/// Maximum number of connections, including unauthenticated ones, from the address of the sender
+/// and from all others. Others are served as well, because a network may translate the address.
 const MAX_CONNECTIONS: u32 = 4 * MAX_STREAMS;
 /// How long to wait for the reason of a failed session, which another connection may report.
 const FAULT_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -46,12 +46,22 @@ enum SessionEvent {
 /// Receives one session.
 pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<(), Fault> {
     let root = Root::open(&request.root)?;
-    rustix::fs::flock(root.fd(), FlockOperation::NonBlockingLockExclusive)
-        .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover writes to {}", request.root.display())))?;
+    rustix::fs::flock(root.fd(), FlockOperation::NonBlockingLockExclusive).map_err(|_| {
+        Fault::new(
+            FaultKind::Busy,
+            format!("another mover writes to {}", request.root.display()),
+        )
+    })?;
     let config = tls::server(&request.key, &request.peer)?;
     let listener = listen(request.listen)?;
-    let port = listener.local_addr().map_err(|error| Fault::connection("cannot listen", &error))?.port();
-    events.write(&Event::Listening { version: VERSION.to_owned(), port });
+    let port = listener
+        .local_addr()
+        .map_err(|error| Fault::connection("cannot listen", &error))?
+        .port();
+    events.write(&Event::Listening {
+        version: VERSION.to_owned(),
+        port,
+    });
     let state = Arc::new(ServerState {
         session: Session::new(root),
         config,
@@ -69,13 +79,16 @@ pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<
     Ok(())
 }
 
-/// A sender usually disconnects because one of its other connections failed. That reason is reported instead.
+/// A sender usually disconnects because one of its other connections failed. That reason is
+/// reported instead.
 fn root_cause(session: &Session, fault: Fault) -> Fault {
     if fault.kind != FaultKind::Connection {
         return fault;
     }
     let started = Moment::now();
-    while session.first_fault().is_none() && started.elapsed_seconds() < FAULT_REPORT_TIMEOUT.as_secs_f64() {
+    while session.first_fault().is_none()
+        && started.elapsed_seconds() < FAULT_REPORT_TIMEOUT.as_secs_f64()
+    {
         std::thread::sleep(FAULT_REPORT_TIMEOUT / 10);
     }
     session.first_fault().unwrap_or(fault)
@@ -92,7 +105,9 @@ fn wait(receiver: &Receiver<SessionEvent>, seconds: u32) -> Result<(), Fault> {
             FaultKind::Connection,
             format!("no sender with the expected key connected within {seconds} s"),
         )),
-        Ok(SessionEvent::Started) | Err(RecvTimeoutError::Disconnected) => Err(super::copy::thread_panicked()),
+        Ok(SessionEvent::Started) | Err(RecvTimeoutError::Disconnected) => {
+            Err(super::copy::thread_panicked())
+        }
     }
 }
 
@@ -100,9 +115,8 @@ fn listen(desired: Option<SocketAddr>) -> Result<TcpListener, Fault> {
     let listener = match desired {
         Some(address) => TcpListener::bind(address),
         // One socket for IPv6 and IPv4, unless the kernel has no IPv6.
-        None => {
-            TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).or_else(|_| TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)))
-        }
+        None => TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0))
+            .or_else(|_| TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0))),
     };
     listener.map_err(|error| Fault::connection("cannot listen", &error))
 }
@@ -132,7 +146,8 @@ fn accept(listener: &TcpListener, state: &Arc<ServerState>, sender: &Sender<Sess
 fn serve(tcp: TcpStream, state: &ServerState, sender: &Sender<SessionEvent>) {
     let (mut channel, stream) = match Channel::accept(tcp, Arc::clone(&state.config)) {
         Ok(accepted) => accepted,
-        // A sender with the expected key and another version ends the session. Unauthenticated clients do not.
+        // A sender with the expected key and another version ends the session. Unauthenticated
+        // clients do not.
         Err(fault) if fault.kind == FaultKind::Version => {
             let _ = sender.send(SessionEvent::Ended(Err(fault)));
             return;
@@ -147,7 +162,10 @@ fn serve(tcp: TcpStream, state: &ServerState, sender: &Sender<SessionEvent>) {
         return;
     }
     if state.has_control.swap(true, Ordering::Relaxed) {
-        channel.fail(&Fault::new(FaultKind::Busy, "another sender is already connected"));
+        channel.fail(&Fault::new(
+            FaultKind::Busy,
+            "another sender is already connected",
+        ));
         return;
     }
     let _ = sender.send(SessionEvent::Started);

@@ -1,4 +1,5 @@
-//! Makes the target's tree match the listing: removes extra entries and creates missing ones, without contents.
+//! Makes the target's tree match the listing: removes extra entries and creates missing ones,
+//! without contents.
 
 use std::collections::HashMap;
 use std::os::fd::OwnedFd;
@@ -15,7 +16,8 @@ use super::metadata::{chmod, is_foreign_root};
 use super::root::Root;
 use super::walk::ScannedEntry;
 
-/// Modes that let a process without root access its own files. The final modes are set at the end of the pass.
+/// Modes that let a process without root access its own files. The final modes are set at the end
+/// of the pass.
 const PRIVATE_FILE_MODE: u32 = 0o600;
 const PRIVATE_DIRECTORY_MODE: u32 = 0o700;
 
@@ -28,19 +30,22 @@ pub(super) struct Reconciliation {
     pub(super) removed: u64,
 }
 
-/// Refuses files whose owner this process cannot set, before anything is written. `root_entry` is the root of the volume: it may
-/// belong to another user if source and target have the same one.
+/// Refuses files whose owner this process cannot set, before anything is written. `root_entry` is
+/// the root of the volume: it may belong to another user if source and target have the same one.
 pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Result<(), Fault> {
     let euid = rustix::process::geteuid();
     if euid.is_root() {
         return Ok(());
     }
-    let mut groups = rustix::process::getgroups().map_err(|errno| Fault::system("list the groups", errno))?;
+    let mut groups =
+        rustix::process::getgroups().map_err(|errno| Fault::system("list the groups", errno))?;
     groups.push(rustix::process::getegid());
     let existing = &root_entry.entry.metadata;
     for entry in listing.entries() {
         let metadata = &entry.metadata;
-        if is_foreign_root(entry) && (metadata.owner, metadata.group) == (existing.owner, existing.group) {
+        if is_foreign_root(entry)
+            && (metadata.owner, metadata.group) == (existing.owner, existing.group)
+        {
             continue;
         }
         let foreign = if metadata.owner != euid.as_raw() {
@@ -51,7 +56,8 @@ pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Resu
             continue;
         };
         let message = format!(
-            "{} belongs to {foreign}: only root can set other owners and groups; this mover runs as user {}",
+            "{} belongs to {foreign}: only root can set other owners and groups; this mover runs \
+             as user {}",
             DisplayPath(&entry.path),
             euid.as_raw()
         );
@@ -61,21 +67,33 @@ pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Resu
 }
 
 /// Reconciles the tree; `existing` is its current listing.
-pub(super) fn reconcile(root: &Root, listing: &Listing, existing: &[ScannedEntry]) -> Result<Reconciliation, Fault> {
+pub(super) fn reconcile(
+    root: &Root,
+    listing: &Listing,
+    existing: &[ScannedEntry],
+) -> Result<Reconciliation, Fault> {
     let mut result = Reconciliation::default();
     if !rustix::process::geteuid().is_root() {
         grant_owner_access(root, existing)?;
     }
     let kept = remove_stale(root, listing, existing, &mut result)?;
     for (at, entry) in (0_u32..).zip(listing.entries()).skip(1) {
-        if matches!(entry.kind, Kind::File { first_link: Some(_), .. }) {
+        if matches!(
+            entry.kind,
+            Kind::File {
+                first_link: Some(_),
+                ..
+            }
+        ) {
             // Hard links are created at the end, when the file they refer to exists.
             continue;
         }
         match (kept.get(&at), &entry.kind) {
             (None, _) => create_entry(root, entry)?,
             (Some(scanned), Kind::File { size, .. }) => {
-                let Kind::File { size: old_size, .. } = scanned.entry.kind else { continue };
+                let Kind::File { size: old_size, .. } = scanned.entry.kind else {
+                    continue;
+                };
                 result.existing_files.push(ExistingFile {
                     file: at,
                     size: old_size,
@@ -101,15 +119,18 @@ fn grant_owner_access(root: &Root, existing: &[ScannedEntry]) -> Result<(), Faul
         let mode = scanned.entry.metadata.mode;
         if mode & needed != needed {
             let path = &scanned.entry.path;
-            let (directory, name) = root.open_parent(path).map_err(|errno| Fault::at("open", path, errno))?;
-            chmod(&directory, name, mode | needed).map_err(|errno| Fault::at("set the mode of", path, errno))?;
+            let (directory, name) = root
+                .open_parent(path)
+                .map_err(|errno| Fault::at("open", path, errno))?;
+            chmod(&directory, name, mode | needed)
+                .map_err(|errno| Fault::at("set the mode of", path, errno))?;
         }
     }
     Ok(())
 }
 
-/// Removes entries that are not listed, have another type, or are hard links to the wrong file. Returns the remaining entries by their
-/// index in the listing.
+/// Removes entries that are not listed, have another type, or are hard links to the wrong file.
+/// Returns the remaining entries by their index in the listing.
 fn remove_stale<'s>(
     root: &Root,
     listing: &Listing,
@@ -120,8 +141,9 @@ fn remove_stale<'s>(
     let mut shared: HashMap<u64, u32> = HashMap::new();
     let mut stale: Vec<&ScannedEntry> = Vec::new();
     for scanned in existing.iter().skip(1) {
-        let listed =
-            listing.find(&scanned.entry.path).filter(|(_, entry)| entry.kind.is_reusable_for(&scanned.entry.kind));
+        let listed = listing
+            .find(&scanned.entry.path)
+            .filter(|(_, entry)| entry.kind.is_reusable_for(&scanned.entry.kind));
         let Some((at, entry)) = listed else {
             stale.push(scanned);
             continue;
@@ -129,7 +151,10 @@ fn remove_stale<'s>(
         let at = u32::try_from(at).unwrap_or(u32::MAX);
         if let Kind::File { first_link, .. } = entry.kind
             && scanned.names > 1
-            && *shared.entry(scanned.inode).or_insert(first_link.unwrap_or(at)) != first_link.unwrap_or(at)
+            && *shared
+                .entry(scanned.inode)
+                .or_insert(first_link.unwrap_or(at))
+                != first_link.unwrap_or(at)
         {
             stale.push(scanned);
             continue;
@@ -145,37 +170,61 @@ fn remove_stale<'s>(
 }
 
 fn remove(root: &Root, entry: &Entry) -> Result<(), Fault> {
-    let flags = if entry.kind == Kind::Directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
-    let removed = root.open_parent(&entry.path).and_then(|(parent, name)| rustix::fs::unlinkat(&parent, name, flags));
+    let flags = if entry.kind == Kind::Directory {
+        AtFlags::REMOVEDIR
+    } else {
+        AtFlags::empty()
+    };
+    let removed = root
+        .open_parent(&entry.path)
+        .and_then(|(parent, name)| rustix::fs::unlinkat(&parent, name, flags));
     removed.map_err(|errno| Fault::at("remove", &entry.path, errno))
 }
 
 fn resize(root: &Root, path: &[u8], size: u64) -> Result<(), Fault> {
-    let resized = root.file(path, OFlags::WRONLY).and_then(|(file, _)| rustix::fs::ftruncate(&file, size));
+    let resized = root
+        .file(path, OFlags::WRONLY)
+        .and_then(|(file, _)| rustix::fs::ftruncate(&file, size));
     resized.map_err(|errno| Fault::at("set the size of", path, errno))
 }
 
 fn create_entry(root: &Root, entry: &Entry) -> Result<(), Fault> {
-    let made = root.open_parent(&entry.path).and_then(|(parent, name)| create_entry_in(&parent, name, entry));
+    let made = root
+        .open_parent(&entry.path)
+        .and_then(|(parent, name)| create_entry_in(&parent, name, entry));
     made.map_err(|errno| Fault::at("create", &entry.path, errno))
 }
 
 fn create_entry_in(parent: &OwnedFd, name: &[u8], entry: &Entry) -> Result<(), Errno> {
     let private = Mode::from_raw_mode(PRIVATE_FILE_MODE);
-    let node = |kind: FileType, device: Dev| rustix::fs::mknodat(parent, name, kind, private, device);
+    let node =
+        |kind: FileType, device: Dev| rustix::fs::mknodat(parent, name, kind, private, device);
     match &entry.kind {
-        Kind::Directory => rustix::fs::mkdirat(parent, name, Mode::from_raw_mode(PRIVATE_DIRECTORY_MODE)),
+        Kind::Directory => {
+            rustix::fs::mkdirat(parent, name, Mode::from_raw_mode(PRIVATE_DIRECTORY_MODE))
+        }
         Kind::File { size, .. } => {
-            let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+            let flags =
+                OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
             let file = rustix::fs::openat(parent, name, flags, private)?;
-            if *size > 0 { rustix::fs::ftruncate(&file, *size) } else { Ok(()) }
+            if *size > 0 {
+                rustix::fs::ftruncate(&file, *size)
+            } else {
+                Ok(())
+            }
         }
         Kind::Symlink { target } => rustix::fs::symlinkat(target.as_slice(), parent, name),
         Kind::Fifo => node(FileType::Fifo, 0),
-        Kind::Device { node: Node::Character, major, minor } => {
-            node(FileType::CharacterDevice, makedev(*major, *minor))
-        }
-        Kind::Device { node: Node::Block, major, minor } => node(FileType::BlockDevice, makedev(*major, *minor)),
+        Kind::Device {
+            node: Node::Character,
+            major,
+            minor,
+        } => node(FileType::CharacterDevice, makedev(*major, *minor)),
+        Kind::Device {
+            node: Node::Block,
+            major,
+            minor,
+        } => node(FileType::BlockDevice, makedev(*major, *minor)),
         Kind::Socket => Err(Errno::OPNOTSUPP),
     }
 }

@@ -14,7 +14,8 @@ pub const STREAMS: u32 = 4;
 /// Default time that a receiver waits for its sender, in seconds.
 pub const WAIT_SECONDS: u32 = 120;
 
-/// Default for [`SendRequest::write_seconds`]: after this time, Linux reports a task that waits for a disk as hung.
+/// Default for [`SendRequest::write_seconds`]: after this time, Linux reports a task that waits for
+/// a disk as hung.
 pub const WRITE_SECONDS: u32 = 120;
 
 fn write_seconds() -> u32 {
@@ -33,9 +34,11 @@ fn wait_seconds() -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PassKind {
-    /// The source is in use: files that disappear or change during the copy are left to the next pass.
+    /// The source is in use: files that disappear or change during the copy are left to the next
+    /// pass.
     Live,
-    /// All writers are stopped: any change is an error, and everything is synced to disk and verified at the end.
+    /// All writers are stopped: any change is an error, and everything is synced to disk and
+    /// verified at the end.
     Final,
 }
 
@@ -65,7 +68,8 @@ pub struct ReceiveRequest {
     /// Address to listen on; by default any address and a free port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<SocketAddr>,
-    /// The address of the sender. Connections from other addresses are counted separately, so they cannot block it.
+    /// The address of the sender. Connections from other addresses are counted separately, so they
+    /// cannot block it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sender: Option<IpAddr>,
     /// How long to wait for the sender.
@@ -97,11 +101,12 @@ pub struct SendRequest {
     /// The number of connections that carry files.
     #[serde(default = "streams")]
     pub streams: u32,
-    /// The longest time that a write to the source may take. File times change when a write begins, so a file is read again until it was read
-    /// this long after its last change.
+    /// The longest time that a write to the source may take. File times change when a write begins,
+    /// so a file is read again until it was read this long after its last change.
     #[serde(default = "write_seconds")]
     pub write_seconds: u32,
-    /// Limit for reading from the source, in bytes per second, all connections together; no limit by default. A final pass ignores it.
+    /// Limit for reading from the source, in bytes per second, all connections together; no limit
+    /// by default. A final pass ignores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
 }

@@ -1,5 +1,6 @@
-//! Safe access to a volume: every path is opened from the volume's root, one component after another, never through a symbolic link or
-//! into another file system. So no writer can redirect a path between two calls.
+//! Safe access to a volume: every path is opened from the volume's root, one component after
+//! another, never through a symbolic link or into another file system. So no writer can redirect a
+//! path between two calls.
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
@@ -12,9 +13,13 @@ use super::event::FaultKind;
 use super::fault::Fault;
 
 /// Flags for opening directories.
-const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const DIRECTORY: OFlags = OFlags::RDONLY
+    .union(OFlags::DIRECTORY)
+    .union(OFlags::NOFOLLOW)
+    .union(OFlags::CLOEXEC);
 
-/// File systems on which every write updates a file time once dirty pages were flushed, and that report holes correctly: ext4, XFS and Btrfs.
+/// File systems on which every write updates a file time once dirty pages were flushed, and that
+/// report holes correctly: ext4, XFS and Btrfs.
 const TRUSTED_FILE_SYSTEMS: [u64; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
 /// The directory opened last: the next path is usually in it, too.
@@ -35,22 +40,37 @@ impl Root {
     pub(super) fn open(path: &Path) -> Result<Self, Fault> {
         let action = format!("open {}", path.display());
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let directory = rustix::fs::open(path, flags, Mode::empty()).map_err(|errno| Fault::system(&action, errno))?;
+        let directory = rustix::fs::open(path, flags, Mode::empty())
+            .map_err(|errno| Fault::system(&action, errno))?;
         let found = stat(&directory, b".").map_err(|errno| Fault::system(&action, errno))?;
-        let file_system = rustix::fs::fstatfs(&directory).map_err(|errno| Fault::system(&action, errno))?;
-        let is_trusted = u64::try_from(file_system.f_type).is_ok_and(|kind| TRUSTED_FILE_SYSTEMS.contains(&kind));
-        let root =
-            Self { directory: Arc::new(directory), device: device(&found), is_trusted, visited: Mutex::new(None) };
-        // Attributes and modes are accessed through `/proc`. Without it every file would seem to be missing.
+        let file_system =
+            rustix::fs::fstatfs(&directory).map_err(|errno| Fault::system(&action, errno))?;
+        let is_trusted = u64::try_from(file_system.f_type)
+            .is_ok_and(|kind| TRUSTED_FILE_SYSTEMS.contains(&kind));
+        let root = Self {
+            directory: Arc::new(directory),
+            device: device(&found),
+            is_trusted,
+            visited: Mutex::new(None),
+        };
+        // Attributes and modes are accessed through `/proc`. Without it every file would seem to be
+        // missing.
         rustix::fs::stat(entry_path(&root.directory, b".")).map_err(|errno| {
-            Fault::new(FaultKind::Request, format!("/proc is not mounted: {}", std::io::Error::from(errno)))
+            Fault::new(
+                FaultKind::Request,
+                format!("/proc is not mounted: {}", std::io::Error::from(errno)),
+            )
         })?;
         Ok(root)
     }
 
     /// Returns the same volume for another thread, with its own cached directory.
     pub(super) fn clone_for_thread(&self) -> Self {
-        Self { directory: Arc::clone(&self.directory), visited: Mutex::new(None), ..*self }
+        Self {
+            directory: Arc::clone(&self.directory),
+            visited: Mutex::new(None),
+            ..*self
+        }
     }
 
     /// Returns the root directory of the volume.
@@ -65,7 +85,10 @@ impl Root {
             return Ok(Arc::clone(directory));
         }
         let mut directory = Arc::clone(&self.directory);
-        for component in path.split(|byte| *byte == b'/').filter(|component| !component.is_empty()) {
+        for component in path
+            .split(|byte| *byte == b'/')
+            .filter(|component| !component.is_empty())
+        {
             if component == b".." || component == b"." {
                 return Err(Errno::INVAL);
             }
@@ -79,8 +102,12 @@ impl Root {
         Ok(directory)
     }
 
-    /// Opens the parent directory of an entry and returns it with the entry's name. The name of the root itself is `.`.
-    pub(super) fn open_parent<'p>(&self, path: &'p [u8]) -> Result<(Arc<OwnedFd>, &'p [u8]), Errno> {
+    /// Opens the parent directory of an entry and returns it with the entry's name. The name of the
+    /// root itself is `.`.
+    pub(super) fn open_parent<'p>(
+        &self,
+        path: &'p [u8],
+    ) -> Result<(Arc<OwnedFd>, &'p [u8]), Errno> {
         if path.is_empty() {
             return Ok((Arc::clone(&self.directory), b"."));
         }
@@ -100,7 +127,11 @@ impl Root {
             opened => opened?,
         };
         let found = stat(&file, b"")?;
-        if file_type(&found) == FileType::RegularFile { Ok((file, found)) } else { Err(Errno::NXIO) }
+        if file_type(&found) == FileType::RegularFile {
+            Ok((file, found))
+        } else {
+            Err(Errno::NXIO)
+        }
     }
 
     /// Returns whether an entry is on this file system and not a mount point.
@@ -119,9 +150,15 @@ pub(super) fn file_type(found: &Statx) -> FileType {
     FileType::from_raw_mode(found.stx_mode.into())
 }
 
-/// Reads the metadata of a directory entry without following links; the empty name is the open file itself.
+/// Reads the metadata of a directory entry without following links; the empty name is the open file
+/// itself.
 pub(super) fn stat(directory: &OwnedFd, name: &[u8]) -> Result<Statx, Errno> {
-    let flags = AtFlags::SYMLINK_NOFOLLOW | if name.is_empty() { AtFlags::EMPTY_PATH } else { AtFlags::empty() };
+    let flags = AtFlags::SYMLINK_NOFOLLOW
+        | if name.is_empty() {
+            AtFlags::EMPTY_PATH
+        } else {
+            AtFlags::empty()
+        };
     rustix::fs::statx(directory, name, flags, StatxFlags::BASIC_STATS)
 }
 

@@ -1,4 +1,5 @@
-//! A session on the receiver: the control connection, and the state shared with the data connections.
+//! A session on the receiver: the control connection, and the state shared with the data
+//! connections.
 
 use std::collections::HashSet;
 use std::sync::atomic::AtomicU64;
@@ -46,17 +47,25 @@ impl Session {
 
     /// Returns the listing, which must arrive before any file.
     pub(super) fn listing(&self) -> Result<&Listing, Fault> {
-        self.listing.get().ok_or_else(|| Fault::protocol("files arrived before the listing"))
+        self.listing
+            .get()
+            .ok_or_else(|| Fault::protocol("files arrived before the listing"))
     }
 
     /// Records why a connection failed. Only the first reason is kept.
     pub(super) fn record_fault(&self, fault: Fault) {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(fault);
+        self.fault
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get_or_insert(fault);
     }
 
     /// Returns the recorded reason.
     pub(super) fn first_fault(&self) -> Option<Fault> {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.fault
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Serves a data connection.
@@ -67,13 +76,18 @@ impl Session {
     /// Serves the control connection.
     pub(super) fn serve_control(&self, channel: &mut Channel) -> Result<(), Fault> {
         let (purpose, allocated, inodes) = match channel.receive()? {
-            Frame::Begin { purpose, allocated, inodes } => (purpose, allocated, inodes),
+            Frame::Begin {
+                purpose,
+                allocated,
+                inodes,
+            } => (purpose, allocated, inodes),
             other => return Err(unexpected(&other)),
         };
         self.receive_listing(channel)?;
         match purpose {
             Purpose::Copy(_) => self.prepare(channel, allocated, inodes)?,
-            // The sender opens its data connections after this response, because they need the listing.
+            // The sender opens its data connections after this response, because they need the
+            // listing.
             Purpose::Verify => {
                 channel.send(&Frame::Reconciled { removed: 0 })?;
                 channel.flush()?;
@@ -107,7 +121,9 @@ impl Session {
             }
         }
         let listing = Listing::accept(entries)?;
-        self.listing.set(listing).map_err(|_| Fault::protocol("the listing arrived twice"))
+        self.listing
+            .set(listing)
+            .map_err(|_| Fault::protocol("the listing arrived twice"))
     }
 
     fn prepare(&self, channel: &mut Channel, allocated: u64, inodes: u64) -> Result<(), Fault> {
@@ -123,12 +139,24 @@ impl Session {
             let batch: Vec<ExistingFile> = batch.to_vec();
             channel.send(&Frame::Existing(batch))?;
         }
-        channel.send(&Frame::Reconciled { removed: reconciled.removed })?;
+        channel.send(&Frame::Reconciled {
+            removed: reconciled.removed,
+        })?;
         channel.flush()
     }
 }
 
 /// Counts the inodes that a listing needs: additional names of a file need none.
 pub(super) fn inodes<'e>(entries: impl Iterator<Item = &'e Entry>) -> u64 {
-    entries.filter(|entry| !matches!(entry.kind, Kind::File { first_link: Some(_), .. })).count() as u64
+    entries
+        .filter(|entry| {
+            !matches!(
+                entry.kind,
+                Kind::File {
+                    first_link: Some(_),
+                    ..
+                }
+            )
+        })
+        .count() as u64
 }

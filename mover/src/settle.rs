@@ -13,31 +13,49 @@ use super::root::Root;
 use super::session::Session;
 use super::walk::scan_entry;
 
-/// Completes the tree. `sync_each_file` also syncs each written file on its own, so that a disk error names the file.
+/// Completes the tree. `sync_each_file` also syncs each written file on its own, so that a disk
+/// error names the file.
 pub(super) fn settle(session: &Session, sync_each_file: bool) -> Result<(), Fault> {
     let (root, listing) = (&session.root, session.listing()?);
     for entry in listing.entries() {
-        if let Kind::File { first_link: Some(first_link), .. } = entry.kind {
+        if let Kind::File {
+            first_link: Some(first_link),
+            ..
+        } = entry.kind
+        {
             link(root, &listing.file(first_link)?.0.path, &entry.path)?;
         }
     }
     if sync_each_file {
-        let touched: HashSet<u32> =
-            std::mem::take(&mut *session.touched.lock().unwrap_or_else(PoisonError::into_inner));
+        let touched: HashSet<u32> = std::mem::take(
+            &mut *session
+                .touched
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        );
         for at in touched {
             let (entry, _) = listing.file(at)?;
-            let synced = root.file(&entry.path, OFlags::WRONLY).and_then(|(file, _)| rustix::fs::fsync(&file));
+            let synced = root
+                .file(&entry.path, OFlags::WRONLY)
+                .and_then(|(file, _)| rustix::fs::fsync(&file));
             synced.map_err(|errno| Fault::at("sync", &entry.path, errno))?;
         }
     }
-    // Changes inside a directory update its times, so directories come after their contents. The root is last: until then the volume
-    // does not look complete.
+    // Changes inside a directory update its times, so directories come after their contents. The
+    // root is last: until then the volume does not look complete.
     for entry in listing.entries().iter().rev() {
-        if !matches!(entry.kind, Kind::File { first_link: Some(_), .. }) {
+        if !matches!(
+            entry.kind,
+            Kind::File {
+                first_link: Some(_),
+                ..
+            }
+        ) {
             apply_metadata(root, entry)?;
         }
     }
-    rustix::fs::syncfs(root.fd()).map_err(|errno| Fault::system("sync the target's file system", errno))
+    rustix::fs::syncfs(root.fd())
+        .map_err(|errno| Fault::system("sync the target's file system", errno))
 }
 
 fn link(root: &Root, first: &[u8], link_path: &[u8]) -> Result<(), Fault> {
@@ -57,7 +75,9 @@ fn link(root: &Root, first: &[u8], link_path: &[u8]) -> Result<(), Fault> {
 }
 
 fn apply_metadata(root: &Root, entry: &Entry) -> Result<(), Fault> {
-    let (parent, name) = root.open_parent(&entry.path).map_err(|errno| Fault::at("open", &entry.path, errno))?;
+    let (parent, name) = root
+        .open_parent(&entry.path)
+        .map_err(|errno| Fault::at("open", &entry.path, errno))?;
     let found = scan_entry(&parent, name, &entry.path)
         .map_err(|errno| Fault::at("read the metadata of", &entry.path, errno))?;
     metadata::set(&parent, name, entry, found)

@@ -1,19 +1,21 @@
-//! TLS 1.3 with raw public keys (RFC 7250). There are no names, certificate authorities or dates: a peer is accepted if it proves that
-//! it holds the private key for the public key in the request.
+//! TLS 1.3 with raw public keys (RFC 7250). There are no names, certificate authorities or dates: a
+//! peer is accepted if it proves that it holds the private key for the public key in the request.
 
 use std::sync::Arc;
 
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring as provider, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::pki_types::{
+    CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
+};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, ServerConfig,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error,
+    PeerIncompatible, ServerConfig, SignatureScheme,
 };
 
 use super::event::FaultKind;
@@ -43,7 +45,12 @@ impl PinnedKeyVerifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let key = SubjectPublicKeyInfoDer::from(key.as_ref());
-        verify_tls13_signature_with_raw_key(message, &key, signature, &self.provider.signature_verification_algorithms)
+        verify_tls13_signature_with_raw_key(
+            message,
+            &key,
+            signature,
+            &self.provider.signature_verification_algorithms,
+        )
     }
 }
 
@@ -61,7 +68,8 @@ impl ServerCertVerifier for PinnedKeyVerifier {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify_key(presented).map(|()| ServerCertVerified::assertion())
+        self.verify_key(presented)
+            .map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -102,7 +110,8 @@ impl ClientCertVerifier for PinnedKeyVerifier {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify_key(presented).map(|()| ClientCertVerified::assertion())
+        self.verify_key(presented)
+            .map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -133,35 +142,55 @@ impl ClientCertVerifier for PinnedKeyVerifier {
 }
 
 fn invalid_keys(error: &Error) -> Fault {
-    Fault::new(FaultKind::Request, format!("invalid keys in the request: {error}"))
+    Fault::new(
+        FaultKind::Request,
+        format!("invalid keys in the request: {error}"),
+    )
 }
 
-/// AES-128 first, the fastest with AES instructions: encryption must not be slower than the disk. `ChaCha20` is for machines without them.
+/// AES-128 first, the fastest with AES instructions: encryption must not be slower than the disk.
+/// `ChaCha20` is for machines without them.
 fn crypto() -> Arc<CryptoProvider> {
-    let suites =
-        vec![provider::cipher_suite::TLS13_AES_128_GCM_SHA256, provider::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256];
-    Arc::new(CryptoProvider { cipher_suites: suites, ..provider::default_provider() })
+    let suites = vec![
+        provider::cipher_suite::TLS13_AES_128_GCM_SHA256,
+        provider::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
+    ];
+    Arc::new(CryptoProvider {
+        cipher_suites: suites,
+        ..provider::default_provider()
+    })
 }
 
 fn certified_key(key: &PrivateKey) -> Result<Arc<CertifiedKey>, Fault> {
     let document = PrivatePkcs8KeyDer::from(key.pkcs8().to_vec());
     let signer = provider::sign::any_eddsa_type(&document).map_err(|error| invalid_keys(&error))?;
-    let public = signer.public_key().map(|spki| CertificateDer::from(spki.as_ref().to_vec()));
-    let public =
-        public.ok_or_else(|| Fault::new(FaultKind::Request, "the key pair in the request has no public key"))?;
+    let public = signer
+        .public_key()
+        .map(|spki| CertificateDer::from(spki.as_ref().to_vec()));
+    let public = public.ok_or_else(|| {
+        Fault::new(
+            FaultKind::Request,
+            "the key pair in the request has no public key",
+        )
+    })?;
     Ok(Arc::new(CertifiedKey::new(vec![public], signer)))
 }
 
 /// Returns the TLS configuration of the sender.
 pub(super) fn client(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ClientConfig>, Fault> {
     let provider = crypto();
-    let pinned = Arc::new(PinnedKeyVerifier { spki: peer.spki(), provider: Arc::clone(&provider) });
+    let pinned = Arc::new(PinnedKeyVerifier {
+        spki: peer.spki(),
+        provider: Arc::clone(&provider),
+    });
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| invalid_keys(&error))?
         .dangerous()
         .with_custom_certificate_verifier(pinned)
-        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified_key(key)?)));
+        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(
+            certified_key(key)?,
+        )));
     config.resumption = rustls::client::Resumption::disabled();
     config.enable_sni = false;
     Ok(Arc::new(config))
@@ -170,14 +199,20 @@ pub(super) fn client(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ClientCon
 /// Returns the TLS configuration of the receiver.
 pub(super) fn server(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ServerConfig>, Fault> {
     let provider = crypto();
-    let pinned = Arc::new(PinnedKeyVerifier { spki: peer.spki(), provider: Arc::clone(&provider) });
+    let pinned = Arc::new(PinnedKeyVerifier {
+        spki: peer.spki(),
+        provider: Arc::clone(&provider),
+    });
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| invalid_keys(&error))?
         .with_client_cert_verifier(pinned)
-        .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified_key(key)?)));
+        .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(
+            certified_key(key)?,
+        )));
     config.session_storage = Arc::new(NoServerSessionStorage {});
-    // A session ticket would be unrequested data, which the sender treats as a failure of the receiver.
+    // A session ticket would be unrequested data, which the sender treats as a failure of the
+    // receiver.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }

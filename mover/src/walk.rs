@@ -40,24 +40,44 @@ pub(super) struct ScannedEntry {
 impl ScannedEntry {
     /// Returns the values of which at least one changes with every write.
     pub(super) fn version(&self) -> (&[u8], &Kind, u64, Time, u32) {
-        (&self.entry.path, &self.entry.kind, self.inode, self.changed, self.names)
+        (
+            &self.entry.path,
+            &self.entry.kind,
+            self.inode,
+            self.changed,
+            self.names,
+        )
     }
 }
 
 /// Lists a volume.
 pub(super) fn walk(root: &Root, vanishing: OnVanished) -> Result<Vec<ScannedEntry>, Fault> {
-    let root_entry = scan_entry(root.fd(), b".", &[]).map_err(|errno| Fault::at("read the metadata of", b"", errno))?;
+    let root_entry = scan_entry(root.fd(), b".", &[])
+        .map_err(|errno| Fault::at("read the metadata of", b"", errno))?;
     let mut scanned = vec![root_entry];
     let mut pending = vec![Vec::new()];
     while let Some(path) = pending.pop() {
         match read_directory(root, &path) {
             Ok((directory, names)) => {
                 for name in names {
-                    let full = if path.is_empty() { name.clone() } else { [&path, b"/".as_slice(), &name].concat() };
-                    visit_entry(root, &directory, &name, full, vanishing, &mut scanned, &mut pending)?;
+                    let full = if path.is_empty() {
+                        name.clone()
+                    } else {
+                        [&path, b"/".as_slice(), &name].concat()
+                    };
+                    visit_entry(
+                        root,
+                        &directory,
+                        &name,
+                        full,
+                        vanishing,
+                        &mut scanned,
+                        &mut pending,
+                    )?;
                 }
             }
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) if vanishing == OnVanished::Allowed => {}
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) if vanishing == OnVanished::Allowed => {
+            }
             Err(Errno::NOENT) => return Err(vanished_error(&path)),
             Err(errno) => return Err(Fault::at("list", &path, errno)),
         }
@@ -67,10 +87,19 @@ pub(super) fn walk(root: &Root, vanishing: OnVanished) -> Result<Vec<ScannedEntr
 }
 
 fn vanished_error(path: &[u8]) -> Fault {
-    Fault::new(FaultKind::Changing, format!("{} was deleted although all writers should be stopped", DisplayPath(path)))
+    Fault::new(
+        FaultKind::Changing,
+        format!(
+            "{} was deleted although all writers should be stopped",
+            DisplayPath(path)
+        ),
+    )
 }
 
-fn read_directory(root: &Root, path: &[u8]) -> Result<(std::sync::Arc<OwnedFd>, Vec<Vec<u8>>), Errno> {
+fn read_directory(
+    root: &Root,
+    path: &[u8],
+) -> Result<(std::sync::Arc<OwnedFd>, Vec<Vec<u8>>), Errno> {
     let directory = root.directory(path)?;
     let mut names = Vec::new();
     for entry in Dir::read_from(&directory)? {
@@ -98,8 +127,10 @@ fn visit_entry(
         found => found.map_err(|errno| Fault::at("read the metadata of", &path, errno))?,
     };
     if !root.is_same_mount(&found) {
-        let message =
-            format!("{} is a mount point: other file systems inside the volume are not copied", DisplayPath(&path));
+        let message = format!(
+            "{} is a mount point: other file systems inside the volume are not copied",
+            DisplayPath(&path)
+        );
         return Err(Fault::new(FaultKind::Unsupported, message));
     }
     if path == LOST_AND_FOUND && file_type(&found) == FileType::Directory {
@@ -119,35 +150,69 @@ fn visit_entry(
 }
 
 /// Reads one directory entry.
-pub(super) fn scan_entry(directory: &OwnedFd, name: &[u8], path: &[u8]) -> Result<ScannedEntry, Errno> {
+pub(super) fn scan_entry(
+    directory: &OwnedFd,
+    name: &[u8],
+    path: &[u8],
+) -> Result<ScannedEntry, Errno> {
     entry_from_stat(directory, name, path, &stat(directory, name)?)
 }
 
-fn entry_from_stat(directory: &OwnedFd, name: &[u8], path: &[u8], found: &Statx) -> Result<ScannedEntry, Errno> {
+fn entry_from_stat(
+    directory: &OwnedFd,
+    name: &[u8],
+    path: &[u8],
+    found: &Statx,
+) -> Result<ScannedEntry, Errno> {
     let is_link = file_type(found) == FileType::Symlink;
-    let target = if is_link { rustix::fs::readlinkat(directory, name, Vec::new())?.into_bytes() } else { Vec::new() };
+    let target = if is_link {
+        rustix::fs::readlinkat(directory, name, Vec::new())?.into_bytes()
+    } else {
+        Vec::new()
+    };
     let kind = Kind::of(found, target).ok_or(Errno::OPNOTSUPP)?;
     let metadata = Metadata::of(found, attribute::read(directory, name)?);
     Ok(ScannedEntry {
-        entry: Entry { path: path.to_vec(), kind, metadata },
+        entry: Entry {
+            path: path.to_vec(),
+            kind,
+            metadata,
+        },
         inode: found.stx_ino,
-        changed: Time { seconds: found.stx_ctime.tv_sec, nanoseconds: found.stx_ctime.tv_nsec },
+        changed: Time {
+            seconds: found.stx_ctime.tv_sec,
+            nanoseconds: found.stx_ctime.tv_nsec,
+        },
         names: found.stx_nlink,
         // `st_blocks` counts units of 512 bytes on every file system.
         allocated: found.stx_blocks.saturating_mul(512),
     })
 }
 
-/// Makes every additional name of a file refer to its first one, with the same size and metadata: the file may have been written between
-/// the visits of its names.
+/// Makes every additional name of a file refer to its first one, with the same size and metadata:
+/// the file may have been written between the visits of its names.
 pub(super) fn resolve_hard_links(scanned: &mut [ScannedEntry]) {
     let mut first: HashMap<u64, (u32, u64, Metadata)> = HashMap::new();
-    for (at, ScannedEntry { entry, inode, names, .. }) in (0_u32..).zip(scanned) {
+    for (
+        at,
+        ScannedEntry {
+            entry,
+            inode,
+            names,
+            ..
+        },
+    ) in (0_u32..).zip(scanned)
+    {
         if let Kind::File { size, .. } = entry.kind
             && *names > 1
         {
-            let (of, size, metadata) = first.entry(*inode).or_insert_with(|| (at, size, entry.metadata.clone()));
-            entry.kind = Kind::File { size: *size, first_link: (*of != at).then_some(*of) };
+            let (of, size, metadata) = first
+                .entry(*inode)
+                .or_insert_with(|| (at, size, entry.metadata.clone()));
+            entry.kind = Kind::File {
+                size: *size,
+                first_link: (*of != at).then_some(*of),
+            };
             entry.metadata.clone_from(metadata);
         }
     }
@@ -162,7 +227,10 @@ mod tests {
         let mut scanned = [5, 9].map(|size| ScannedEntry {
             entry: Entry {
                 path: Vec::new(),
-                kind: Kind::File { size, first_link: None },
+                kind: Kind::File {
+                    size,
+                    first_link: None,
+                },
                 metadata: Metadata::default(),
             },
             inode: 1,
@@ -173,7 +241,10 @@ mod tests {
         resolve_hard_links(&mut scanned);
         assert_eq!(
             scanned.map(|one| one.entry.kind),
-            [None, Some(0)].map(|first_link| Kind::File { size: 5, first_link })
+            [None, Some(0)].map(|first_link| Kind::File {
+                size: 5,
+                first_link
+            })
         );
     }
 }

@@ -1,7 +1,8 @@
 //! Checks each command that a finding suggests.
 //!
-//! A command of this program is planned (`proposal`). One of kubectl is applied to a copy of the snapshot (`effect`), which is analysed
-//! again. A command that would be refused, needs an override, or would cause new trouble, is replaced by the reason.
+//! A command of this program is planned (`proposal`). One of kubectl is applied to a copy of the
+//! snapshot (`effect`), which is analysed again. A command that would be refused, needs an
+//! override, or would cause new trouble, is replaced by the reason.
 
 mod effect;
 mod proposal;
@@ -10,12 +11,20 @@ mod tests;
 
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
-use crate::model::{Call, Change, Code, Command, FindingRef, Remedy, Request, Rule, RunState, Severity, Snapshot, Uid};
+use crate::model::{
+    Call, Change, Code, Command, FindingRef, Remedy, Request, Rule, RunState, Severity, Snapshot,
+    Uid,
+};
 
 /// While there is such a finding, a pod that is replaced loses its data.
-const LOST_WITH_POD: [Code; 3] = [Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim];
+const LOST_WITH_POD: [Code; 3] = [
+    Code::ClaimTerminating,
+    Code::ClaimLost,
+    Code::DataWithoutClaim,
+];
 
-/// While there is such a finding, a member that starts takes the clients or the replicas of one with newer data.
+/// While there is such a finding, a member that starts takes the clients or the replicas of one
+/// with newer data.
 const HARMFUL_START: [Code; 2] = [Code::FormerPrimary, Code::PrimaryRestartsEmpty];
 
 /// Findings that follow from any change of the pods: a snapshot has no answers of new ones.
@@ -36,11 +45,26 @@ const MENDED_AT_ONCE: [Code; 7] = [
 const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
 
 /// Checks the commands in the reports of one database.
-pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Option<&str>, reports: &mut [Report]) {
-    let all: Vec<MergedFinding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
-    let runs = snapshot.runs.iter().flatten().filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
+pub fn check_commands(
+    snapshot: &Snapshot,
+    criteria: &Criteria,
+    container: Option<&str>,
+    reports: &mut [Report],
+) {
+    let all: Vec<MergedFinding> = reports
+        .iter()
+        .flat_map(|report| report.findings.clone())
+        .collect();
+    let runs = snapshot
+        .runs
+        .iter()
+        .flatten()
+        .filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
-    let mut objections = reports.iter().flat_map(|report| &report.rows).flat_map(|row| &row.objections);
+    let mut objections = reports
+        .iter()
+        .flat_map(|report| &report.rows)
+        .flat_map(|row| &row.objections);
     let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
     for report in reports {
         if !has_unfinished_run {
@@ -91,25 +115,39 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&self, finding: &mut MergedFinding) {
         // A refusal often quotes the error that the finding has just shown.
-        let evidence = format!(" ({})", finding.message.evidence.as_deref().unwrap_or_default());
-        let check_option =
-            |option: Remedy| match option.command.as_ref().map_or(Verdict::Safe, |command| self.judge(command)) {
-                Verdict::Safe => Some(option),
-                Verdict::Needless => None,
-                Verdict::Withheld(why) => Some(option.withheld(&why.replace(&evidence, ""))),
-            };
+        let evidence = format!(
+            " ({})",
+            finding.message.evidence.as_deref().unwrap_or_default()
+        );
+        let check_option = |option: Remedy| match option
+            .command
+            .as_ref()
+            .map_or(Verdict::Safe, |command| self.judge(command))
+        {
+            Verdict::Safe => Some(option),
+            Verdict::Needless => None,
+            Verdict::Withheld(why) => Some(option.withheld(&why.replace(&evidence, ""))),
+        };
         finding.options = finding.options.drain(..).filter_map(check_option).collect();
-        let Some(command) = finding.next.take() else { return };
+        let Some(command) = finding.next.take() else {
+            return;
+        };
         match self.judge(&command) {
             Verdict::Safe => finding.next = Some(command),
             Verdict::Needless => {}
             // Only an option can have a reason.
-            Verdict::Withheld(why) => finding.options.insert(0, Remedy::new(command.action(), None).withheld(&why)),
+            Verdict::Withheld(why) => finding
+                .options
+                .insert(0, Remedy::new(command.action(), None).withheld(&why)),
         }
     }
 
     fn judge(&self, command: &Command) -> Verdict {
-        if command.calls.iter().all(|call| matches!(call, Call::Read(..) | Call::Exec { .. })) {
+        if command
+            .calls
+            .iter()
+            .all(|call| matches!(call, Call::Read(..) | Call::Exec { .. }))
+        {
             return Verdict::Safe;
         }
         if let Some(why) = command.calls.iter().find_map(|call| self.obstacle(call)) {
@@ -122,58 +160,97 @@ impl Checker<'_> {
         }
     }
 
-    /// The reason against a call in the present findings. A later analysis would not show it: a finding ends with its data.
+    /// The reason against a call in the present findings. A later analysis would not show it: a
+    /// finding ends with its data.
     fn obstacle(&self, call: &Call) -> Option<String> {
         let find = |code| self.all.iter().find(|finding| finding.code == code);
-        let problems = || self.all.iter().filter(|finding| finding.severity != Severity::Note);
+        let problems = || {
+            self.all
+                .iter()
+                .filter(|finding| finding.severity != Severity::Note)
+        };
         let loses_data = |finding: &&MergedFinding| {
             LOST_WITH_POD.contains(&finding.code) && replaces_pods(call)
                 || HARMFUL_START.contains(&finding.code) && starts_member(call)
-                || finding.code == Code::PrimaryRestartsEmpty && matches!(call, Call::Plugin(_, Request::Undo(_)))
+                || finding.code == Code::PrimaryRestartsEmpty
+                    && matches!(call, Call::Plugin(_, Request::Undo(_)))
         };
         if let Some(risk) = problems().find(loses_data) {
             return Some(format!("not before the data is safe: {}", risk.code));
         }
         let change = match call {
-            Call::Read(..) | Call::Exec { .. } | Call::Plugin(_, Request::Resume(_) | Request::Undo(_)) => return None,
+            Call::Read(..)
+            | Call::Exec { .. }
+            | Call::Plugin(_, Request::Resume(_) | Request::Undo(_)) => return None,
             Call::Plugin(..) => {
-                let why = "not before the unfinished run has ended, or is closed with `undo --abandon`";
+                let why =
+                    "not before the unfinished run has ended, or is closed with `undo --abandon`";
                 return self.has_unfinished_run.then(|| why.to_owned());
             }
             Call::Change(_, change) => change,
         };
         if self.may_start_second_primary && matches!(change, Change::MarkOutOfService(_)) {
-            return Some("not now: the member may be the former primary, and start as a second one".to_owned());
+            return Some(
+                "not now: the member may be the former primary, and start as a second one"
+                    .to_owned(),
+            );
         }
-        let (scales, starts_rollout) =
-            (matches!(change, Change::Scale { .. }), matches!(change, Change::RemovePartition(_)));
+        let (scales, starts_rollout) = (
+            matches!(change, Change::Scale { .. }),
+            matches!(change, Change::RemovePartition(_)),
+        );
         let comes_first = |one: &&MergedFinding| {
-            starts_rollout || matches!(change, Change::DeleteClaims(_)) && one.severity == Severity::Critical
+            starts_rollout
+                || matches!(change, Change::DeleteClaims(_)) && one.severity == Severity::Critical
         };
-        if let Some(problem) = problems().filter(|one| !one.code.is_precaution()).find(comes_first) {
+        if let Some(problem) = problems()
+            .filter(|one| !one.code.is_precaution())
+            .find(comes_first)
+        {
             return Some(format!("not while {}", problem.message.summary()));
         }
         let by_autoscaler = find(Code::AutoscalerPresent).filter(|_| scales);
         let by_owner = find(Code::OwnedByOperator).filter(|_| scales || starts_rollout);
-        Some(format!("not with kubectl, which would be reverted: {}", by_autoscaler.or(by_owner)?.message.summary()))
+        Some(format!(
+            "not with kubectl, which would be reverted: {}",
+            by_autoscaler.or(by_owner)?.message.summary()
+        ))
     }
 
     fn simulate(&self, calls: &[Call]) -> Verdict {
         let mut snapshot = self.snapshot.around(self.set);
-        let findings = |snapshot: &Snapshot| analyze(snapshot, self.criteria).into_iter().flat_map(|one| one.findings);
-        let known: Vec<Code> = findings(&snapshot).map(|finding| finding.code).chain(EXPECTED).collect();
-        if let Err(why) = calls.iter().try_for_each(|call| effect::apply(call, &mut snapshot)) {
+        let findings = |snapshot: &Snapshot| {
+            analyze(snapshot, self.criteria)
+                .into_iter()
+                .flat_map(|one| one.findings)
+        };
+        let known: Vec<Code> = findings(&snapshot)
+            .map(|finding| finding.code)
+            .chain(EXPECTED)
+            .collect();
+        if let Err(why) = calls
+            .iter()
+            .try_for_each(|call| effect::apply(call, &mut snapshot))
+        {
             return Verdict::Withheld(format!("not now: {why}"));
         }
         // Of the precautions, only those about PDBs follow from a command itself.
-        let is_acute = |code: Code| !code.is_precaution() || matches!(code, Code::PdbBlocks | Code::PdbsOverlap);
+        let is_acute = |code: Code| {
+            !code.is_precaution() || matches!(code, Code::PdbBlocks | Code::PdbsOverlap)
+        };
         let is_trouble = |one: &MergedFinding| {
             one.severity == Severity::Critical
                 || one.severity == Severity::Warning && one.is_cause() && is_acute(one.code)
         };
-        let remains = |one: &MergedFinding| one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code);
-        match findings(&snapshot).find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code)) {
-            Some(new) => Verdict::Withheld(format!("not now: afterwards, {}", new.message.summary())),
+        let remains = |one: &MergedFinding| {
+            one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code)
+        };
+        match findings(&snapshot)
+            .find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code))
+        {
+            Some(new) => {
+                Verdict::Withheld(format!("not now: afterwards, {}", new.message.summary()))
+            }
             None => Verdict::Safe,
         }
     }
@@ -181,7 +258,13 @@ impl Checker<'_> {
 
 /// Whether pods of the database are deleted and created again.
 fn replaces_pods(call: &Call) -> bool {
-    matches!(call, Call::Change(_, Change::DeletePod(_) | Change::MarkOutOfService(_) | Change::RemovePartition(_)))
+    matches!(
+        call,
+        Call::Change(
+            _,
+            Change::DeletePod(_) | Change::MarkOutOfService(_) | Change::RemovePartition(_)
+        )
+    )
 }
 
 /// Whether a member that is down may start.
@@ -189,7 +272,13 @@ fn starts_member(call: &Call) -> bool {
     match call {
         Call::Read(..) | Call::Exec { .. } => false,
         Call::Plugin(_, request) => {
-            matches!(request, Request::Migrate(_) | Request::Cleanup(_) | Request::Rebuild(_) | Request::Resize { .. })
+            matches!(
+                request,
+                Request::Migrate(_)
+                    | Request::Cleanup(_)
+                    | Request::Rebuild(_)
+                    | Request::Resize { .. }
+            )
         }
         Call::Change(_, change) => matches!(
             change,

@@ -6,11 +6,16 @@ use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
 use crate::engine::AcceptedLoss;
 use crate::engines;
-use crate::model::{Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid};
+use crate::model::{
+    Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid,
+};
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
-use crate::planner::{self, Candidate, Cleanup, Migrate, Promote, Refusal, Restart, Situation, Strategy};
+use crate::planner::{
+    self, Candidate, Cleanup, Migrate, Promote, Refusal, Restart, Situation, Strategy,
+};
 
-/// Adds the command for a switchover to the reason why the primary is not safe to stop, if a candidate is eligible.
+/// Adds the command for a switchover to the reason why the primary is not safe to stop, if a
+/// candidate is eligible.
 pub(super) fn suggest_switchover(
     snapshot: &Snapshot,
     criteria: &Criteria,
@@ -18,33 +23,61 @@ pub(super) fn suggest_switchover(
     report: &mut Report,
 ) {
     let Report { head, rows, .. } = report;
-    let mut blockers =
-        rows.iter_mut().filter_map(|row| if let Safe::No(all) = &mut row.safe { Some(all) } else { None }).flatten();
-    let Some(blocker) = blockers.find(|blocker| blocker.rule == Rule::Primary) else { return };
+    let mut blockers = rows
+        .iter_mut()
+        .filter_map(|row| {
+            if let Safe::No(all) = &mut row.safe {
+                Some(all)
+            } else {
+                None
+            }
+        })
+        .flatten();
+    let Some(blocker) = blockers.find(|blocker| blocker.rule == Rule::Primary) else {
+        return;
+    };
     if !engines::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
         return;
     }
     let snapshot = snapshot.around(&head.uid);
     let situation = Situation::new(&snapshot, &head.uid, container, criteria);
-    let candidates = situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
+    let candidates =
+        situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
     if candidates.iter().flatten().any(Candidate::is_eligible) {
-        let switchover = Request::Promote { database: head.name.clone(), to: None };
+        let switchover = Request::Promote {
+            database: head.name.clone(),
+            to: None,
+        };
         blocker.next = Some(Command::plugin(&head.namespace, switchover).to_string());
     }
 }
 
 impl Checker<'_> {
-    /// Plans a proposal. An override is the user's decision after reading the refusal, so none is suggested.
+    /// Plans a proposal. An override is the user's decision after reading the refusal, so none is
+    /// suggested.
     pub(super) fn plan(&self, proposal: &Request) -> Verdict {
-        let Some(objections) = self.objections(proposal) else { return Verdict::Needless };
-        match (objections.iter().find(|one| !one.can_be_overridden()), objections.first()) {
+        let Some(objections) = self.objections(proposal) else {
+            return Verdict::Needless;
+        };
+        match (
+            objections.iter().find(|one| !one.can_be_overridden()),
+            objections.first(),
+        ) {
             (Some(Objection { measured, hint, .. }), _) => {
-                let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-                Verdict::Withheld(format!("`{}` refuses that now: {measured}{hint}", proposal.name()))
+                let hint = hint
+                    .as_ref()
+                    .map(|hint| format!("; {hint}"))
+                    .unwrap_or_default();
+                Verdict::Withheld(format!(
+                    "`{}` refuses that now: {measured}{hint}",
+                    proposal.name()
+                ))
             }
-            (None, Some(first)) => {
-                Verdict::Withheld(format!("`{}` refuses that without an override: {}", proposal.name(), first.measured))
-            }
+            (None, Some(first)) => Verdict::Withheld(format!(
+                "`{}` refuses that without an override: {}",
+                proposal.name(),
+                first.measured
+            )),
             (None, None) => Verdict::Safe,
         }
     }
@@ -57,57 +90,132 @@ impl Checker<'_> {
     fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
-        let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);
+        let promoted = |request: &Promote| {
+            self.situation(&planner::promoted_set(&situation, request).meta.uid)
+        };
         let last_promoted = self.snapshot.last_promoted.get(self.set).cloned();
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
-        let migration =
-            |pod, request| Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id.clone(), now)));
+        let migration = |pod, request| {
+            Some(objections_to(planner::migrate(
+                &of_member(pod)?,
+                pod,
+                &request,
+                id.clone(),
+                now,
+            )))
+        };
         match proposal {
             Request::Migrate(pod) => migration(pod, Migrate::default()),
-            Request::Rebuild(pod) => {
-                migration(pod, Migrate { strategy: Strategy::Rebuild, may_stay: true, ..Migrate::default() })
-            }
+            Request::Rebuild(pod) => migration(
+                pod,
+                Migrate {
+                    strategy: Strategy::Rebuild,
+                    may_stay: true,
+                    ..Migrate::default()
+                },
+            ),
             // Only a journal could object, and a snapshot has none.
             Request::Resume(_) | Request::Undo(_) => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
             Request::Cleanup(_) => {
-                let objections = objections_to(planner::cleanup(&situation, &Cleanup::default(), id, now));
-                Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
+                let objections =
+                    objections_to(planner::cleanup(&situation, &Cleanup::default(), id, now));
+                Some(
+                    objections
+                        .into_iter()
+                        .filter(|one| one.kind != ObjectionKind::Transient)
+                        .collect(),
+                )
             }
             Request::Promote { to: primary, .. } => {
-                let request = Promote { last_promoted, may_exchange: true, ..Promote::default() };
+                let request = Promote {
+                    last_promoted,
+                    may_exchange: true,
+                    ..Promote::default()
+                };
                 let situation = promoted(&request)?;
-                let members =
-                    situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
-                let choices = members.filter(|member| primary.as_ref().is_none_or(|primary| primary == member));
-                let plans = choices
-                    .filter_map(|to| planner::repair(&situation, &to, &request, None, id.clone(), now).transpose());
+                let members = situation
+                    .statefulsets()
+                    .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
+                let choices = members
+                    .filter(|member| primary.as_ref().is_none_or(|primary| primary == member));
+                let plans = choices.filter_map(|to| {
+                    planner::repair(&situation, &to, &request, None, id.clone(), now).transpose()
+                });
                 plans.map(objections_to).min_by_key(Vec::len)
             }
             Request::Rollout { set, revision } => {
                 // A snapshot has no revisions, but the pods have their images.
                 let revert = revision.clone().map(|to| {
-                    let pod = self.snapshot.pods.iter().find(|pod| pod.revision() == Some(&to));
-                    let images = pod.iter().flat_map(|pod| &pod.containers).map(|one| one.image.clone()).collect();
-                    (Revert { set: set.clone(), images, passed: Vec::new(), from: None }, to)
+                    let pod = self
+                        .snapshot
+                        .pods
+                        .iter()
+                        .find(|pod| pod.revision() == Some(&to));
+                    let images = pod
+                        .iter()
+                        .flat_map(|pod| &pod.containers)
+                        .map(|one| one.image.clone())
+                        .collect();
+                    (
+                        Revert {
+                            set: set.clone(),
+                            images,
+                            passed: Vec::new(),
+                            from: None,
+                        },
+                        to,
+                    )
                 });
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
-                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
+                Some(rollout_objections(
+                    &situation,
+                    &Restart {
+                        rolling,
+                        overrides: Overrides::default(),
+                    },
+                ))
             }
-            Request::Resize { set: name, bytes, template } => {
+            Request::Resize {
+                set: name,
+                bytes,
+                template,
+            } => {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let (situation, template) = (
                     self.situation(&set.meta.uid)?,
-                    template.as_ref().unwrap_or(&set.claim_templates.first()?.name).clone(),
+                    template
+                        .as_ref()
+                        .unwrap_or(&set.claim_templates.first()?.name)
+                        .clone(),
                 );
-                let mut rolling = planner::select_pods(&situation, RestartKind::Expansion, None, None);
-                rolling.storage =
-                    Some(StorageChange::new(set.name(), VolumeChange { template, bytes: Some(*bytes), class: None }));
-                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
+                let mut rolling =
+                    planner::select_pods(&situation, RestartKind::Expansion, None, None);
+                rolling.storage = Some(StorageChange::new(
+                    set.name(),
+                    VolumeChange {
+                        template,
+                        bytes: Some(*bytes),
+                        class: None,
+                    },
+                ));
+                Some(rollout_objections(
+                    &situation,
+                    &Restart {
+                        rolling,
+                        overrides: Overrides::default(),
+                    },
+                ))
             }
             Request::HoldRollout(_) => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
-                Some(rollout_objections(&situation, &Restart { rolling, overrides: Overrides::default() }))
+                Some(rollout_objections(
+                    &situation,
+                    &Restart {
+                        rolling,
+                        overrides: Overrides::default(),
+                    },
+                ))
             }
             // The plan itself needs the data loss, which only the command measures.
             Request::Failover(_) => {
@@ -118,7 +226,11 @@ impl Checker<'_> {
                     ..Promote::default()
                 };
                 if planner::needs_recovery(&situation) {
-                    return Some(planner::recovery_objections(&situation, &planner::positions(&situation), &request));
+                    return Some(planner::recovery_objections(
+                        &situation,
+                        &planner::positions(&situation),
+                        &request,
+                    ));
                 }
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
@@ -130,10 +242,16 @@ impl Checker<'_> {
 }
 
 fn rollout_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
-    planner::outline(situation, restart).err().map(|refusal| refusal.objections).unwrap_or_default()
+    planner::outline(situation, restart)
+        .err()
+        .map(|refusal| refusal.objections)
+        .unwrap_or_default()
 }
 
 fn objections_to(plan: Result<Plan, Refusal>) -> Vec<Objection> {
     let verified = plan.and_then(|plan| planner::require_verified_engine(plan, false));
-    verified.err().map(|refusal| refusal.objections).unwrap_or_default()
+    verified
+        .err()
+        .map(|refusal| refusal.objections)
+        .unwrap_or_default()
 }

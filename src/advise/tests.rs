@@ -6,9 +6,17 @@ use crate::model::{ClaimPolicy, Finding, Subject};
 /// The finding with a suggestion, as it would be shown after a change of a healthy cluster.
 fn checked(suggest: impl FnOnce(Finding) -> Finding, change: build::Change) -> MergedFinding {
     let snapshot = TestCluster::with(change).snapshot;
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some("generic".to_owned()) };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: Some("generic".to_owned()),
+    };
     let mut reports = analyze(&snapshot, &criteria);
-    let finding = Finding::new(Severity::Note, Code::NotRead, Subject::Pod("db-0".into()), "");
+    let finding = Finding::new(
+        Severity::Note,
+        Code::NotRead,
+        Subject::Pod("db-0".into()),
+        "",
+    );
     reports[0].findings.push(suggest(finding).into());
     check_commands(&snapshot, &criteria, None, &mut reports);
     reports[0].findings.pop().unwrap()
@@ -16,16 +24,24 @@ fn checked(suggest: impl FnOnce(Finding) -> Finding, change: build::Change) -> M
 
 /// The command as it would be shown, or its action if it is withheld.
 fn shown(command: &Change, change: build::Change) -> String {
-    let remedy = Remedy::new("do it", Command::change(&"shop".into(), command.clone())).remark("details");
-    let option = checked(|finding| finding.remedy(remedy), change).options.remove(0);
-    option.command.map_or(option.action, |command| command.to_string())
+    let remedy =
+        Remedy::new("do it", Command::change(&"shop".into(), command.clone())).remark("details");
+    let option = checked(|finding| finding.remedy(remedy), change)
+        .options
+        .remove(0);
+    option
+        .command
+        .map_or(option.action, |command| command.to_string())
 }
 
 #[test]
 fn a_command_is_withheld_only_where_it_would_cause_trouble() {
     let cases: [(Change, &str, build::Change, &str); 8] = [
         (
-            Change::CreatePdb { name: "new".to_owned(), selector: labels(&[("app", "db")]) },
+            Change::CreatePdb {
+                name: "new".to_owned(),
+                selector: labels(&[("app", "db")]),
+            },
             "create pdb new --selector=app=db --max-unavailable=1 -n shop",
             |_| {},
             "not now: afterwards, pods db-0, db-1 and db-2 are covered by 2 PDBs",
@@ -41,7 +57,13 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             "delete pod db-0 -n shop",
             |cluster| {
                 cluster.remove_pod(2);
-                cluster.snapshot.events.push(mk_event("StatefulSet", "db", "Warning", "FailedCreate", "quota"));
+                cluster.snapshot.events.push(mk_event(
+                    "StatefulSet",
+                    "db",
+                    "Warning",
+                    "FailedCreate",
+                    "quota",
+                ));
             },
             "not now: the API server refuses new pods of statefulset/db",
         ),
@@ -52,7 +74,10 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             "not before the data is safe: pvc-terminating",
         ),
         (
-            Change::Scale { set: "db".into(), replicas: 2 },
+            Change::Scale {
+                set: "db".into(),
+                replicas: 2,
+            },
             "scale statefulset db --replicas 2 -n shop",
             |cluster| cluster.set().when_scaled = ClaimPolicy::Delete,
             "not now: whenScaled: Delete would delete PVCs",
@@ -62,8 +87,14 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             "delete pvc data-db-3 -n shop",
             |cluster| {
                 cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
-                cluster.snapshot.volumes.push(mk_volume("pv-3", "data-db-3", "node-3"));
-                cluster.pod(2).claims.push(("other".to_owned(), "data-db-3".into()));
+                cluster
+                    .snapshot
+                    .volumes
+                    .push(mk_volume("pv-3", "data-db-3", "node-3"));
+                cluster
+                    .pod(2)
+                    .claims
+                    .push(("other".to_owned(), "data-db-3".into()));
             },
             "not now: pod/db-2 uses pvc/data-db-3",
         ),
@@ -74,7 +105,10 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             "not before the data is safe: pvc-terminating",
         ),
         (
-            Change::Select { service: "other".to_owned(), labels: [("app".to_owned(), Some("x".to_owned()))].into() },
+            Change::Select {
+                service: "other".to_owned(),
+                labels: [("app".to_owned(), Some("x".to_owned()))].into(),
+            },
             r#"patch service other --type merge -p '{"spec":{"selector":{"app":"x"}}}' -n shop"#,
             |cluster| {
                 "other".clone_into(&mut cluster.snapshot.services[0].meta.name);
@@ -84,16 +118,28 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
         ),
     ];
     for (command, printed, change, why) in cases {
-        assert_eq!(shown(&command, |cluster| cluster.snapshot.pdbs.clear()), format!("kubectl {printed}"));
+        assert_eq!(
+            shown(&command, |cluster| cluster.snapshot.pdbs.clear()),
+            format!("kubectl {printed}")
+        );
         let action = shown(&command, change);
-        assert!(action.starts_with(&format!("do it ({why}")), "{printed}: {action}");
+        assert!(
+            action.starts_with(&format!("do it ({why}")),
+            "{printed}: {action}"
+        );
     }
 }
 
 #[test]
 fn a_withheld_command_without_an_action_is_described_in_words() {
     let delete = Command::change(&"shop".into(), Change::DeletePod("db-2".into()));
-    let finding = checked(|finding| finding.next(delete), |cluster| cluster.not_ready(0));
+    let finding = checked(
+        |finding| finding.next(delete),
+        |cluster| cluster.not_ready(0),
+    );
     assert_eq!(finding.next, None);
-    assert_eq!(finding.options[0].action, "delete db-2 (not now: it is not created again until db-0 is ready)");
+    assert_eq!(
+        finding.options[0].action,
+        "delete db-2 (not now: it is not created again until db-0 is ready)"
+    );
 }

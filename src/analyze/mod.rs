@@ -26,7 +26,8 @@ pub(crate) use facts::state::{broken_reason, start_failure};
 use itertools::Itertools;
 
 use crate::model::{
-    Code, ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid, Workload,
+    Code, ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid,
+    Workload,
 };
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
@@ -46,23 +47,40 @@ pub struct Criteria {
     pub engine: Option<String>,
 }
 
-/// Default of `--max-lag`: one WAL segment of PostgreSQL, which its switchover tools tolerate as well.
+/// Default of `--max-lag`: one WAL segment of PostgreSQL, which its switchover tools tolerate as
+/// well.
 pub const DEFAULT_MAX_LAG_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Reports on every StatefulSet of the snapshot, in the order of their databases.
 pub fn analyze(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Report> {
     let analysis = Analysis::new(snapshot, criteria);
-    snapshot.databases().iter().flat_map(|sets| Report::of_sets(analysis.database(sets).sets)).collect()
+    snapshot
+        .databases()
+        .iter()
+        .flat_map(|sets| Report::of_sets(analysis.database(sets).sets))
+        .collect()
 }
 
-/// The pods on a node, and those that wait for it because it has their volume, each with its StatefulSet.
+/// The pods on a node, and those that wait for it because it has their volume, each with its
+/// StatefulSet.
 pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workload, &'a Pod)> {
     let index = Index::new(snapshot);
     let is_pinned = |set: &Workload, pod: &Pod| {
-        snapshot.volumes_of(set, &pod.name()).any(|(_, volume)| index.nodes.reach(volume).node() == Some(node.as_str()))
+        snapshot
+            .volumes_of(set, &pod.name())
+            .any(|(_, volume)| index.nodes.reach(volume).node() == Some(node.as_str()))
     };
-    let members = snapshot.workloads.iter().flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod)));
-    members.filter(|(set, pod)| pod.node.as_ref().map_or_else(|| is_pinned(set, pod), |own| own == node)).collect()
+    let members = snapshot
+        .workloads
+        .iter()
+        .flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod)));
+    members
+        .filter(|(set, pod)| {
+            pod.node
+                .as_ref()
+                .map_or_else(|| is_pinned(set, pod), |own| own == node)
+        })
+        .collect()
 }
 
 /// A container whose log may explain a finding.
@@ -75,7 +93,8 @@ pub struct Witness {
     pub file: Option<Probe>,
 }
 
-/// For each database with a present problem: the containers whose logs may explain it, those of the causes first.
+/// For each database with a present problem: the containers whose logs may explain it, those of the
+/// causes first.
 pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> {
     let index = Index::new(snapshot);
     let of_database = |sets: Vec<&Workload>| {
@@ -88,37 +107,58 @@ pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> 
             .filter(|one| one.is_acute())
             .sorted_by_key(|one| !one.is_cause());
         // Events show whether a probe causes the clean restarts of a ready pod.
-        let restarts = database.pods().any(|pod| crash_looping_container(pod, index.now()).is_some());
+        let restarts = database
+            .pods()
+            .any(|pod| crash_looping_container(pod, index.now()).is_some());
         // Its remedy is a migration, whose plan needs the attachments.
-        let shares_node = facts.iter().flat_map(|set| &set.findings).any(|one| one.code == Code::NodeShared);
+        let shares_node = facts
+            .iter()
+            .flat_map(|set| &set.findings)
+            .any(|one| one.code == Code::NodeShared);
         (acute.len() > 0 || restarts || shares_node).then_some(())?;
-        let members = acute.flat_map(|one| evidence::witnesses(&database, one)).unique_by(|(_, member)| &member.name);
+        let members = acute
+            .flat_map(|one| evidence::witnesses(&database, one))
+            .unique_by(|(_, member)| &member.name);
         let witnesses = members.filter_map(|(set, member)| {
-            let (pod, container) = (member.pod?, evidence::container(set, member, &recognised.engine)?);
+            let (pod, container) = (
+                member.pod?,
+                evidence::container(set, member, &recognised.engine)?,
+            );
             let crashes = crash_looping_container(pod, index.now()).is_some();
             let is_queried = !crashes && index.outputs(pod).any(|output| output.obstacle.is_none());
             Some(Witness {
                 pod: pod.clone(),
                 container: container.name.clone(),
                 is_previous: crashes && !matches!(container.now, Phase::Ended(_)),
-                file: crate::engines::by_name(&recognised.engine)?.log_probe(&container.name).filter(|_| is_queried),
+                file: crate::engines::by_name(&recognised.engine)?
+                    .log_probe(&container.name)
+                    .filter(|_| is_queried),
             })
         });
         Some(witnesses.collect())
     };
-    snapshot.databases().into_iter().filter_map(of_database).collect()
+    snapshot
+        .databases()
+        .into_iter()
+        .filter_map(of_database)
+        .collect()
 }
 
-/// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at once.
+/// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at
+/// once.
 pub struct Analysis<'a> {
     index: Index<'a>,
     criteria: &'a Criteria,
 }
 
 impl<'a> Analysis<'a> {
-    /// Indexes every list of the snapshot, so that the cost of a report does not depend on the size of the cluster.
+    /// Indexes every list of the snapshot, so that the cost of a report does not depend on the size
+    /// of the cluster.
     pub fn new(snapshot: &'a Snapshot, criteria: &'a Criteria) -> Self {
-        Self { index: Index::new(snapshot), criteria }
+        Self {
+            index: Index::new(snapshot),
+            criteria,
+        }
     }
 
     /// Analyses the StatefulSets of one database.
@@ -142,18 +182,40 @@ pub struct AnalysedDatabase {
 }
 
 impl AnalysedDatabase {
-    /// The facts of one StatefulSet with the rows of the whole database, and the most important findings first.
+    /// The facts of one StatefulSet with the rows of the whole database, and the most important
+    /// findings first.
     pub fn seen_from(mut self, set: &Uid) -> Option<(Facts, Topology)> {
-        let rows = self.sets.iter_mut().flat_map(|set| std::mem::take(&mut set.rows)).collect();
+        let rows = self
+            .sets
+            .iter_mut()
+            .flat_map(|set| std::mem::take(&mut set.rows))
+            .collect();
         let mut own = self.sets.into_iter().find(|one| one.head.uid == *set)?;
-        own.findings.sort_by(|one, other| rank(one).cmp(&rank(other)));
-        let findings = own.findings.into_iter().unique_by(|finding| (finding.reference(), finding.wording())).collect();
-        Some((Facts { rows, findings, ..own }, self.topology))
+        own.findings
+            .sort_by(|one, other| rank(one).cmp(&rank(other)));
+        let findings = own
+            .findings
+            .into_iter()
+            .unique_by(|finding| (finding.reference(), finding.wording()))
+            .collect();
+        Some((
+            Facts {
+                rows,
+                findings,
+                ..own
+            },
+            self.topology,
+        ))
     }
 }
 
 fn rank(finding: &Finding) -> impl Ord {
-    findings::rank(finding.is_cause(), finding.severity, finding.code, &finding.subject)
+    findings::rank(
+        finding.is_cause(),
+        finding.severity,
+        finding.code,
+        &finding.subject,
+    )
 }
 
 fn analyse(
@@ -162,11 +224,18 @@ fn analyse(
     mut topology: Topology,
     criteria: &Criteria,
 ) -> AnalysedDatabase {
-    topology.parts.extend(copies::replica_parts(database, &topology, criteria.max_lag_bytes));
+    topology.parts.extend(copies::replica_parts(
+        database,
+        &topology,
+        criteria.max_lag_bytes,
+    ));
     let replication = ReplicationState::new(database, &topology);
     let of_set = |context| {
         let facts = facts_of(database, context, recognised, &topology, &replication);
-        Facts { findings: findings::find(database, context, &facts, &topology, &replication, criteria), ..facts }
+        Facts {
+            findings: findings::find(database, context, &facts, &topology, &replication, criteria),
+            ..facts
+        }
     };
     let mut sets: Vec<Facts> = database.sets.iter().map(of_set).collect();
     findings::causes::link(database, &topology, &mut sets);
@@ -196,7 +265,16 @@ fn facts_of<'a>(
         rollout: &rollout,
         data_without_pvc: ephemeral::ephemeral_data(context, recognised, topology).is_some(),
     };
-    let rows = context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, &safety)).collect();
+    let rows = context
+        .ordinals
+        .iter()
+        .map(|ordinal| rows::row(context, topology, ordinal, &safety))
+        .collect();
     let head = head::head(database, context, recognised.clone(), topology, rollout);
-    Facts { head, rows, orphaned_claims: rows::orphaned_claims(context), findings: Vec::new() }
+    Facts {
+        head,
+        rows,
+        orphaned_claims: rows::orphaned_claims(context),
+        findings: Vec::new(),
+    }
 }

@@ -9,7 +9,8 @@ const RANGE_FROM: usize = 4;
 /// The same for the headline, which must fit into 80 columns.
 const SHORT_RANGE_FROM: usize = 3;
 
-/// Lists names in the order of their ordinals. Long runs become `db-1..db-9`, so that no name is left out.
+/// Lists names in the order of their ordinals. Long runs become `db-1..db-9`, so that no name is
+/// left out.
 pub(super) fn list(names: &[String]) -> String {
     phrase::list(&with_ranges(names, RANGE_FROM))
 }
@@ -25,7 +26,11 @@ fn with_ranges(names: &[String], from: usize) -> Vec<String> {
     let mut items = Vec::new();
     let mut rest = sorted.as_slice();
     while let [first, ..] = rest {
-        let run = rest.windows(2).take_while(|pair| is_consecutive(&pair[0], &pair[1])).count() + 1;
+        let run = rest
+            .windows(2)
+            .take_while(|pair| is_consecutive(&pair[0], &pair[1]))
+            .count()
+            + 1;
         let (taken, left) = rest.split_at(if run >= from { run } else { 1 });
         items.push(match taken {
             [_, .., last] => format!("{}..{}", first.2, last.2),
@@ -43,14 +48,19 @@ pub(super) fn natural_sort_key(name: &str) -> (&str, Option<u32>) {
 }
 
 fn split(name: &str) -> (&str, Option<u32>, &str) {
-    match name.rsplit_once('-').map(|(stem, end)| (stem, parse_ordinal(end))) {
+    match name
+        .rsplit_once('-')
+        .map(|(stem, end)| (stem, parse_ordinal(end)))
+    {
         Some((stem, Some(ordinal))) => (stem, Some(ordinal), name),
         _ => (name, None, name),
     }
 }
 
 fn is_consecutive(one: &(&str, Option<u32>, &str), next: &(&str, Option<u32>, &str)) -> bool {
-    one.0 == next.0 && one.1.and_then(|ordinal| ordinal.checked_add(1)) == next.1 && next.1.is_some()
+    one.0 == next.0
+        && one.1.and_then(|ordinal| ordinal.checked_add(1)) == next.1
+        && next.1.is_some()
 }
 
 #[cfg(test)]
@@ -64,9 +74,18 @@ mod tests {
     #[test]
     fn names_are_sorted_by_ordinal_and_long_runs_become_ranges() {
         assert_eq!(list(&owned(&["db-10", "db-2"])), "db-2 and db-10");
-        assert_eq!(list(&owned(&["db-3", "db-0", "db-1", "db-2", "db-7"])), "db-0..db-3 and db-7");
-        assert_eq!(list(&owned(&["db-0", "db-1", "db-2"])), "db-0, db-1 and db-2");
+        assert_eq!(
+            list(&owned(&["db-3", "db-0", "db-1", "db-2", "db-7"])),
+            "db-0..db-3 and db-7"
+        );
+        assert_eq!(
+            list(&owned(&["db-0", "db-1", "db-2"])),
+            "db-0, db-1 and db-2"
+        );
         assert_eq!(list(&owned(&["pvc-1 (a)", "x"])), "pvc-1 (a) and x");
-        assert_eq!(alternatives(&owned(&["db-2", "db-0", "db-1"])), "db-0..db-2");
+        assert_eq!(
+            alternatives(&owned(&["db-2", "db-0", "db-1"])),
+            "db-0..db-2"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the objects in a text. People append the output of several commands to one file, and paste it with their prompts.
+//! Finds the objects in a text. People append the output of several commands to one file, and paste
+//! it with their prompts.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,36 +21,71 @@ const DOCUMENT_KEYS: [&str; 3] = ["apiVersion", "kind", "items"];
 const LOG_MARKS: [&str; 2] = ["==== START logs", "==== END logs"];
 
 /// Passes each object of a file to `add`, without the lists around it.
-pub(super) fn read(path: &str, input: &mut dyn BufRead, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+pub(super) fn read(
+    path: &str,
+    input: &mut dyn BufRead,
+    add: &mut dyn FnMut(Value),
+) -> Result<(), ArchiveError> {
     let encoding = Encoding::of(input.fill_buf().map_err(ArchiveError::unreadable(path))?);
     if let Encoding::Utf8(mark) = encoding {
         input.consume(mark);
         return read_text(path, input, add);
     }
     let mut bytes = Vec::new();
-    input.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).map_err(ArchiveError::unreadable(path))?;
+    input
+        .take(MAX_TEXT_BYTES)
+        .read_to_end(&mut bytes)
+        .map_err(ArchiveError::unreadable(path))?;
     require_room(path, bytes.len())?;
-    read_text(path, &mut encoding.decode(bytes).ok_or_else(|| not_text(path))?.as_bytes(), add)
+    read_text(
+        path,
+        &mut encoding
+            .decode(bytes)
+            .ok_or_else(|| not_text(path))?
+            .as_bytes(),
+        add,
+    )
 }
 
-fn read_text(path: &str, input: &mut dyn BufRead, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+fn read_text(
+    path: &str,
+    input: &mut dyn BufRead,
+    add: &mut dyn FnMut(Value),
+) -> Result<(), ArchiveError> {
     let mut input = Counted { input, lines: 0 };
     let (mut yaml, mut is_log) = (Yaml::default(), false);
     loop {
-        let next = input.input.fill_buf().map_err(ArchiveError::unreadable(path))?;
+        let next = input
+            .input
+            .fill_buf()
+            .map_err(ArchiveError::unreadable(path))?;
         if next.is_empty() {
             return yaml.read(path, add);
         }
-        if !is_log && is_json(if yaml.text.is_empty() { next.trim_ascii_start() } else { next }) {
+        if !is_log
+            && is_json(if yaml.text.is_empty() {
+                next.trim_ascii_start()
+            } else {
+                next
+            })
+        {
             std::mem::take(&mut yaml).read(path, add)?;
             read_json(path, &mut input, add)?;
             continue;
         }
         let mut line = Vec::new();
-        input.input.take(MAX_TEXT_BYTES).read_until(b'\n', &mut line).map_err(ArchiveError::unreadable(path))?;
+        input
+            .input
+            .take(MAX_TEXT_BYTES)
+            .read_until(b'\n', &mut line)
+            .map_err(ArchiveError::unreadable(path))?;
         require_room(path, yaml.text.len() + line.len())?;
         let line = String::from_utf8_lossy(&line);
-        is_log = if is_log { !line.contains(LOG_MARKS[1]) } else { line.starts_with(LOG_MARKS[0]) };
+        is_log = if is_log {
+            !line.contains(LOG_MARKS[1])
+        } else {
+            line.starts_with(LOG_MARKS[0])
+        };
         if !is_log {
             if line.contains('\0') {
                 return Err(not_text(path));
@@ -65,15 +101,30 @@ fn read_text(path: &str, input: &mut dyn BufRead, add: &mut dyn FnMut(Value)) ->
 
 /// An object, or an array of them. A prompt may begin with a bracket, too.
 fn is_json(text: &[u8]) -> bool {
-    text.strip_prefix(b"[").map_or(text, <[u8]>::trim_ascii_start).starts_with(b"{")
+    text.strip_prefix(b"[")
+        .map_or(text, <[u8]>::trim_ascii_start)
+        .starts_with(b"{")
 }
 
-fn read_json(path: &str, input: &mut Counted<'_>, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
+fn read_json(
+    path: &str,
+    input: &mut Counted<'_>,
+    add: &mut dyn FnMut(Value),
+) -> Result<(), ArchiveError> {
     let before = input.lines;
-    Document(add).deserialize(&mut serde_json::Deserializer::from_reader(input)).map_err(|error| {
-        let fault = if error.is_eof() || error.is_io() { "is cut off" } else { "has invalid JSON" };
-        ArchiveError::malformed(path, format!("{fault} in line {}", before + error.line() as u64))
-    })
+    Document(add)
+        .deserialize(&mut serde_json::Deserializer::from_reader(input))
+        .map_err(|error| {
+            let fault = if error.is_eof() || error.is_io() {
+                "is cut off"
+            } else {
+                "has invalid JSON"
+            };
+            ArchiveError::malformed(
+                path,
+                format!("{fault} in line {}", before + error.line() as u64),
+            )
+        })
 }
 
 fn require_room(path: &str, bytes: usize) -> Result<(), ArchiveError> {
@@ -100,7 +151,10 @@ struct Counted<'a> {
 impl Read for Counted<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let length = self.input.read(buffer)?;
-        self.lines += buffer[..length].iter().map(|byte| u64::from(*byte == b'\n')).sum::<u64>();
+        self.lines += buffer[..length]
+            .iter()
+            .map(|byte| u64::from(*byte == b'\n'))
+            .sum::<u64>();
         Ok(length)
     }
 }
@@ -126,28 +180,43 @@ impl Yaml {
     fn push(&mut self, line: &str, lines_before: u64) {
         if self.text.is_empty() {
             let content = line.trim_start();
-            if key_of(line).is_none() && key_of(content) != Some("apiVersion") && !line.starts_with("- apiVersion:") {
+            if key_of(line).is_none()
+                && key_of(content) != Some("apiVersion")
+                && !line.starts_with("- apiVersion:")
+            {
                 return;
             }
-            (self.lines_before, self.margin) = (lines_before, line[..line.len() - content.len()].to_owned());
+            (self.lines_before, self.margin) =
+                (lines_before, line[..line.len() - content.len()].to_owned());
         }
         let line = line.strip_prefix(&self.margin).unwrap_or(line);
-        self.keys.extend(key_of(line).filter(|key| DOCUMENT_KEYS.contains(key)).map(str::to_owned));
+        self.keys.extend(
+            key_of(line)
+                .filter(|key| DOCUMENT_KEYS.contains(key))
+                .map(str::to_owned),
+        );
         if !line.starts_with([' ', '\t', '\r', '\n', '#']) {
             self.is_interrupted = key_of(line).is_none() && !line.starts_with('-');
         }
-        self.text.push_str(if self.is_interrupted { "\n" } else { line });
+        self.text
+            .push_str(if self.is_interrupted { "\n" } else { line });
     }
 
     fn read(self, path: &str, add: &mut dyn FnMut(Value)) -> Result<(), ArchiveError> {
         if self.text.is_empty() {
             return Ok(());
         }
-        let invalid =
-            |line| ArchiveError::malformed(path, format!("has invalid YAML in line {}", self.lines_before + line));
-        // The length was checked, and aliases have a limit of their own. Helm and kubectl also use the last of two equal keys.
+        let invalid = |line| {
+            ArchiveError::malformed(
+                path,
+                format!("has invalid YAML in line {}", self.lines_before + line),
+            )
+        };
+        // The length was checked, and aliases have a limit of their own. Helm and kubectl also use
+        // the last of two equal keys.
         let mut options = serde_saphyr::Options::default();
-        (options.budget, options.duplicate_keys) = (None, serde_saphyr::DuplicateKeyPolicy::LastWins);
+        (options.budget, options.duplicate_keys) =
+            (None, serde_saphyr::DuplicateKeyPolicy::LastWins);
         let document: Value = serde_saphyr::from_str_with_options(&self.text, options)
             .map_err(|error| invalid(error.location().map_or(1, |location| location.line())))?;
         Document(add).deserialize(document).map_err(|_| invalid(1))
@@ -164,7 +233,8 @@ fn key_of(line: &str) -> Option<&str> {
     (is_field && value.chars().next().is_none_or(char::is_whitespace)).then_some(key)
 }
 
-/// Reads an object, or the items of a list one by one, so that a list is never held in memory as a whole.
+/// Reads an object, or the items of a list one by one, so that a list is never held in memory as a
+/// whole.
 struct Document<'a>(&'a mut dyn FnMut(Value));
 
 impl<'de> DeserializeSeed<'de> for Document<'_> {
@@ -189,7 +259,9 @@ impl<'de> Visitor<'de> for Document<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         while let Some(item) = items.next_element::<Value>()? {
             if item["items"].is_array() {
-                Document(self.0).deserialize(item).map_err(serde::de::Error::custom)?;
+                Document(self.0)
+                    .deserialize(item)
+                    .map_err(serde::de::Error::custom)?;
             } else {
                 self.0(item);
             }
@@ -208,11 +280,17 @@ impl<'de> Visitor<'de> for Document<'_> {
             let untyped = untyped.get_or_insert_default();
             let is_typed = fields.contains_key("kind") && fields.contains_key("apiVersion");
             map.next_value_seed(Document(&mut |item| {
-                if is_typed || item["kind"].is_string() { self.0(typed(item, &fields)) } else { untyped.push(item) }
+                if is_typed || item["kind"].is_string() {
+                    self.0(typed(item, &fields))
+                } else {
+                    untyped.push(item)
+                }
             }))?;
         }
         match untyped {
-            Some(items) => items.into_iter().for_each(|item| self.0(typed(item, &fields))),
+            Some(items) => items
+                .into_iter()
+                .for_each(|item| self.0(typed(item, &fields))),
             None => self.0(Value::Object(fields)),
         }
         Ok(())
@@ -221,10 +299,15 @@ impl<'de> Visitor<'de> for Document<'_> {
 
 /// Gives an item of a `PodList` the kind `Pod`.
 fn typed(mut item: Value, list: &Map<String, Value>) -> Value {
-    let kind = list.get("kind").and_then(|kind| kind.as_str()?.strip_suffix("List")).filter(|kind| !kind.is_empty());
+    let kind = list
+        .get("kind")
+        .and_then(|kind| kind.as_str()?.strip_suffix("List"))
+        .filter(|kind| !kind.is_empty());
     if let (Value::Object(fields), Some(kind)) = (&mut item, kind) {
         fields.entry("kind").or_insert_with(|| kind.into());
-        fields.entry("apiVersion").or_insert_with(|| list.get("apiVersion").cloned().unwrap_or_default());
+        fields
+            .entry("apiVersion")
+            .or_insert_with(|| list.get("apiVersion").cloned().unwrap_or_default());
     }
     item
 }

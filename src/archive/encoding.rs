@@ -1,4 +1,5 @@
-//! Detects the encoding of a file: `>` in PowerShell writes UTF-16, other tools write a byte order mark.
+//! Detects the encoding of a file: `>` in PowerShell writes UTF-16, other tools write a byte order
+//! mark.
 
 /// The encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ impl Encoding {
             return None;
         };
         // The first unit is the byte order mark.
-        char::decode_utf16(pairs.iter().skip(1).map(|pair| unit(*pair))).collect::<Result<String, _>>().ok()
+        char::decode_utf16(pairs.iter().skip(1).map(|pair| unit(*pair)))
+            .collect::<Result<String, _>>()
+            .ok()
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the files of a directory or a bundle. Bundles are untrusted: they are read in memory within limits, and nothing is written.
+//! Finds the files of a directory or a bundle. Bundles are untrusted: they are read in memory
+//! within limits, and nothing is written.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -8,7 +9,8 @@ use flate2::bufread::MultiGzDecoder;
 
 use super::ArchiveError;
 
-/// The unpacked size of everything. It bounds the time; the memory depends on the objects that are kept.
+/// The unpacked size of everything. It bounds the time; the memory depends on the objects that are
+/// kept.
 const MAX_BYTES: u64 = 4 << 30;
 
 /// A zip file has its index at the end, so it is held in memory.
@@ -43,7 +45,10 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
         if path.is_dir() {
             return self.of_directory(path);
         }
-        self.of_stream(&name, File::open(path).map_err(ArchiveError::unreadable(&name))?)
+        self.of_stream(
+            &name,
+            File::open(path).map_err(ArchiveError::unreadable(&name))?,
+        )
     }
 
     /// The format follows from the content, so that standard input can be a bundle, too.
@@ -69,7 +74,8 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
 
     fn of_directory(&mut self, directory: &Path) -> Result<(), ArchiveError> {
         let name = directory.display().to_string();
-        let entries = std::fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+        let entries = std::fs::read_dir(directory)
+            .and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
         let mut entries: Vec<PathBuf> = entries.map_err(ArchiveError::unreadable(&name))?;
         entries.sort();
         for entry in entries {
@@ -80,19 +86,28 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
             } else if entry.is_file() && is_manifest(&entry) {
                 let name = entry.display().to_string();
                 let file = File::open(&entry).map_err(ArchiveError::unreadable(&name))?;
-                within(&name, &mut { MAX_BYTES }, file, |input| (self.visit)(&name, Origin::Found, input))?;
+                within(&name, &mut { MAX_BYTES }, file, |input| {
+                    (self.visit)(&name, Origin::Found, input)
+                })?;
             }
         }
         Ok(())
     }
 
     fn of_tar(&mut self, name: &str, input: impl Read) -> Result<(), ArchiveError> {
-        for entry in tar::Archive::new(input).entries().map_err(|_| damaged(name))? {
+        for entry in tar::Archive::new(input)
+            .entries()
+            .map_err(|_| damaged(name))?
+        {
             self.count(name)?;
             let entry = entry.map_err(|_| damaged(name))?;
             let path = entry.path().map_err(|_| damaged(name))?.into_owned();
             if entry.header().entry_type().is_file() && is_manifest(&path) {
-                (self.visit)(&format!("{name}:{}", path.display()), Origin::Found, &mut BufReader::new(entry))?;
+                (self.visit)(
+                    &format!("{name}:{}", path.display()),
+                    Origin::Found,
+                    &mut BufReader::new(entry),
+                )?;
             }
         }
         Ok(())
@@ -101,9 +116,15 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
     fn of_zip(&mut self, name: &str, input: impl Read) -> Result<(), ArchiveError> {
         let mut bytes = Vec::new();
         let mut input = input.take(MAX_ZIP_BYTES);
-        input.read_to_end(&mut bytes).map_err(ArchiveError::unreadable(name))?;
+        input
+            .read_to_end(&mut bytes)
+            .map_err(ArchiveError::unreadable(name))?;
         if input.limit() == 0 {
-            return Err(ArchiveError::too_large(name, MAX_ZIP_BYTES, "unpack it, and name the directory"));
+            return Err(ArchiveError::too_large(
+                name,
+                MAX_ZIP_BYTES,
+                "unpack it, and name the directory",
+            ));
         }
         let mut zip = zip::ZipArchive::new(Cursor::new(bytes)).map_err(|_| damaged(name))?;
         let mut left = MAX_BYTES;
@@ -112,7 +133,9 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
             let entry = zip.by_index(index).map_err(|_| damaged(name))?;
             let path = format!("{name}:{}", String::from_utf8_lossy(entry.name_raw()));
             if entry.is_file() && is_manifest(Path::new(&path)) {
-                within(name, &mut left, entry, |input| (self.visit)(&path, Origin::Found, input))?;
+                within(name, &mut left, entry, |input| {
+                    (self.visit)(&path, Origin::Found, input)
+                })?;
             }
         }
         Ok(())
@@ -121,7 +144,10 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
     fn count(&mut self, name: &str) -> Result<(), ArchiveError> {
         self.entries += 1;
         if self.entries > MAX_ENTRIES {
-            return Err(ArchiveError::TooMany { path: name.to_owned(), limit: MAX_ENTRIES });
+            return Err(ArchiveError::TooMany {
+                path: name.to_owned(),
+                limit: MAX_ENTRIES,
+            });
         }
         Ok(())
     }
@@ -137,20 +163,37 @@ fn within(
     let mut input = BufReader::new(input.take(*left));
     let result = read(&mut input);
     *left = input.get_ref().limit();
-    if *left == 0 { Err(ArchiveError::too_large(name, MAX_BYTES, "split it by namespace")) } else { result }
+    if *left == 0 {
+        Err(ArchiveError::too_large(
+            name,
+            MAX_BYTES,
+            "split it by namespace",
+        ))
+    } else {
+        result
+    }
 }
 
 /// The first bytes, and the whole input.
 fn peek(mut input: impl Read) -> io::Result<(Vec<u8>, impl BufRead)> {
     let mut start = Vec::new();
-    input.by_ref().take(TAR_MAGIC.end as u64).read_to_end(&mut start)?;
-    Ok((start.clone(), BufReader::new(Cursor::new(start).chain(input))))
+    input
+        .by_ref()
+        .take(TAR_MAGIC.end as u64)
+        .read_to_end(&mut start)?;
+    Ok((
+        start.clone(),
+        BufReader::new(Cursor::new(start).chain(input)),
+    ))
 }
 
 /// Archives from macOS have a file `._NAME` with the attributes of each file.
 fn is_manifest(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "json" || end == "yaml" || end == "yml")
-        && path.file_name().is_some_and(|name| !name.as_encoded_bytes().starts_with(b"._"))
+    path.extension()
+        .is_some_and(|end| end == "json" || end == "yaml" || end == "yml")
+        && path
+            .file_name()
+            .is_some_and(|name| !name.as_encoded_bytes().starts_with(b"._"))
 }
 
 fn damaged(name: &str) -> ArchiveError {
@@ -163,8 +206,15 @@ mod tests {
 
     #[test]
     fn endless_content_and_endless_entries_are_refused() {
-        let drain = |input: &mut dyn BufRead| io::copy(input, &mut io::sink()).map(drop).map_err(|_| damaged(""));
-        assert!(matches!(within("bomb", &mut 1000, io::repeat(b' '), drain), Err(ArchiveError::TooLarge { .. })));
+        let drain = |input: &mut dyn BufRead| {
+            io::copy(input, &mut io::sink())
+                .map(drop)
+                .map_err(|_| damaged(""))
+        };
+        assert!(matches!(
+            within("bomb", &mut 1000, io::repeat(b' '), drain),
+            Err(ArchiveError::TooLarge { .. })
+        ));
         let mut header = tar::Header::new_ustar();
         header.set_size(0);
         header.set_cksum();

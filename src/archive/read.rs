@@ -72,7 +72,8 @@ pub enum ArchiveError {
     },
     /// It has different versions of a StatefulSet.
     #[error(
-        "{path} contains statefulset/{name} of namespace {namespace} from different times; read one dump at a time"
+        "{path} contains statefulset/{name} of namespace {namespace} from different times; read \
+         one dump at a time"
     )]
     Duplicate {
         /// The file or directory.
@@ -85,15 +86,25 @@ pub enum ArchiveError {
 
 impl ArchiveError {
     pub(super) fn unreadable(path: &str) -> impl Fn(std::io::Error) -> Self {
-        move |error| Self::Unreadable { path: path.to_owned(), error }
+        move |error| Self::Unreadable {
+            path: path.to_owned(),
+            error,
+        }
     }
 
     pub(super) fn malformed(path: &str, why: impl Into<String>) -> Self {
-        Self::Malformed { path: path.to_owned(), why: why.into() }
+        Self::Malformed {
+            path: path.to_owned(),
+            why: why.into(),
+        }
     }
 
     pub(super) fn too_large(path: &str, limit: u64, hint: &'static str) -> Self {
-        Self::TooLarge { path: path.to_owned(), limit_mib: limit >> 20, hint }
+        Self::TooLarge {
+            path: path.to_owned(),
+            limit_mib: limit >> 20,
+            hint,
+        }
     }
 }
 
@@ -120,14 +131,18 @@ impl Contents {
     }
 }
 
-/// Reads `-` (standard input), a file, a directory, or a `.tar`, `.tar.gz` or `.zip` bundle, with JSON or YAML. Objects that cannot be
-/// decoded are skipped and reported. `now` is the time of a file whose objects have none.
+/// Reads `-` (standard input), a file, a directory, or a `.tar`, `.tar.gz` or `.zip` bundle, with
+/// JSON or YAML. Objects that cannot be decoded are skipped and reported. `now` is the time of a
+/// file whose objects have none.
 ///
 /// # Errors
-/// If nothing can be read, a limit is exceeded, there is no StatefulSet, or there are two versions of one.
+/// If nothing can be read, a limit is exceeded, there is no StatefulSet, or there are two versions
+/// of one.
 pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, ArchiveError> {
     let mut reader = Reader::default();
-    let mut files = Files::new(|name: &str, origin, input: &mut dyn BufRead| reader.read_file(name, origin, input));
+    let mut files = Files::new(|name: &str, origin, input: &mut dyn BufRead| {
+        reader.read_file(name, origin, input)
+    });
     if path == "-" {
         files.of_stream(STDIN, stdin)?;
         return reader.finish(STDIN, now);
@@ -153,12 +168,20 @@ struct Reader {
 }
 
 impl Reader {
-    fn read_file(&mut self, path: &str, origin: Origin, input: &mut dyn BufRead) -> Result<(), ArchiveError> {
+    fn read_file(
+        &mut self,
+        path: &str,
+        origin: Origin,
+        input: &mut dyn BufRead,
+    ) -> Result<(), ArchiveError> {
         let before = self.versions.len();
         self.origin = Some(origin);
         match documents::read(path, input, &mut |object| self.add_object(object, path)) {
-            // A bundle may have other files. But an incomplete list is an error: its missing objects could look deleted.
-            Err(error @ ArchiveError::Malformed { .. }) if origin == Origin::Found && self.versions.len() == before => {
+            // A bundle may have other files. But an incomplete list is an error: its missing
+            // objects could look deleted.
+            Err(error @ ArchiveError::Malformed { .. })
+                if origin == Origin::Found && self.versions.len() == before =>
+            {
                 self.report_problem(error.to_string());
                 Ok(())
             }
@@ -168,7 +191,9 @@ impl Reader {
 
     /// Bundles store objects twice: in a list and alone, or for each version of the API.
     fn is_new(&mut self, key: [String; 3], version: &[String; 2]) -> bool {
-        let Some(earlier) = self.versions.insert(key.clone(), version.clone()) else { return true };
+        let Some(earlier) = self.versions.insert(key.clone(), version.clone()) else {
+            return true;
+        };
         let [kind, namespace, name] = key;
         if kind == "StatefulSet" && earlier != *version {
             self.duplicate = Some((namespace, name));
@@ -178,26 +203,45 @@ impl Reader {
 
     fn add_object(&mut self, object: Value, path: &str) {
         self.newest_time = self.newest_time.max(newest_time(&object));
-        let text = |field: &str| object.get(field).and_then(Value::as_str).unwrap_or_default();
+        let text = |field: &str| {
+            object
+                .get(field)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+        };
         let (api_version, kind) = (text("apiVersion").to_owned(), text("kind").to_owned());
-        let name = object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let name = object
+            .pointer("/metadata/name")
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned();
         if (api_version.as_str(), kind.as_str()) == (API_VERSION, INFO) {
             match Info::deserialize(object) {
                 Ok(info) => self.info = Some(info),
-                Err(error) => self.report_problem(format!("{path}: its {INFO} was skipped: {error}")),
+                Err(error) => {
+                    self.report_problem(format!("{path}: its {INFO} was skipped: {error}"))
+                }
             }
             return;
         }
-        let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
+        let namespace = object
+            .pointer("/metadata/namespace")
+            .and_then(Value::as_str)
+            .unwrap_or_default();
         // Objects of other kinds may have other names: `system:node`.
-        let invalid =
-            [name.as_str(), namespace].into_iter().find(|text| !text.is_empty() && !is_name(text)).map(str::to_owned);
+        let invalid = [name.as_str(), namespace]
+            .into_iter()
+            .find(|text| !text.is_empty() && !is_name(text))
+            .map(str::to_owned);
         let key = [kind.clone(), namespace.to_owned(), name.clone()];
         let version = ["uid", "resourceVersion"].map(|field| object["metadata"][field].to_string());
         let mut one = Snapshot::default();
         match wire::read_any(object, &mut one) {
             Some(Ok(())) if name.is_empty() => {
-                self.report_problem(format!("{path}: a {} without a name was skipped", kind.to_lowercase()));
+                self.report_problem(format!(
+                    "{path}: a {} without a name was skipped",
+                    kind.to_lowercase()
+                ));
             }
             Some(_) if invalid.is_some() && kind != "Event" => {
                 let name = invalid.unwrap_or_default();
@@ -213,10 +257,15 @@ impl Reader {
             }
             Some(Err(error)) => {
                 self.contents.snapshot.merge(one);
-                self.report_problem(format!("{path}: {}/{name} was skipped: {error}", kind.to_lowercase()));
+                self.report_problem(format!(
+                    "{path}: {}/{name} was skipped: {error}",
+                    kind.to_lowercase()
+                ));
             }
             None if kind.is_empty() && self.origin == Some(Origin::Found) => {}
-            None if kind.is_empty() => self.report_problem(format!("{path}: an object without a kind was skipped")),
+            None if kind.is_empty() => {
+                self.report_problem(format!("{path}: an object without a kind was skipped"))
+            }
             None if kind == "StatefulSet" => self.count(format!("{kind} of {api_version}")),
             None => self.count(kind),
         }
@@ -235,18 +284,27 @@ impl Reader {
 
     fn finish(mut self, path: &str, now: Timestamp) -> Result<Contents, ArchiveError> {
         if self.problems > MAX_REPORTED_PROBLEMS {
-            self.contents.problems.push(format!("{} more objects were skipped", self.problems - MAX_REPORTED_PROBLEMS));
+            self.contents.problems.push(format!(
+                "{} more objects were skipped",
+                self.problems - MAX_REPORTED_PROBLEMS
+            ));
         }
         let snapshot = &mut self.contents.snapshot;
         if snapshot.workloads.is_empty() {
-            let is_relevant = |_: &&String| self.origin == Some(Origin::Named) || !snapshot.gaps.is_empty();
+            let is_relevant =
+                |_: &&String| self.origin == Some(Origin::Named) || !snapshot.gaps.is_empty();
             let found = match (self.origin, self.contents.problems.iter().find(is_relevant)) {
                 (None, _) => ": it has no .json, .yaml or .yml files".to_owned(),
                 (_, Some(problem)) => format!(" that can be read; {problem}"),
-                _ if self.versions.is_empty() && self.other_kinds.is_empty() => ", and no other object".to_owned(),
+                _ if self.versions.is_empty() && self.other_kinds.is_empty() => {
+                    ", and no other object".to_owned()
+                }
                 _ => describe_kinds(snapshot, &self.other_kinds),
             };
-            return Err(ArchiveError::NoStatefulSets { path: path.to_owned(), found });
+            return Err(ArchiveError::NoStatefulSets {
+                path: path.to_owned(),
+                found,
+            });
         }
         if let Some(info) = self.info {
             snapshot.taken_at = info.taken_at;
@@ -263,7 +321,11 @@ impl Reader {
         }
         snapshot.sort();
         match self.duplicate {
-            Some((namespace, name)) => Err(ArchiveError::Duplicate { path: path.to_owned(), namespace, name }),
+            Some((namespace, name)) => Err(ArchiveError::Duplicate {
+                path: path.to_owned(),
+                namespace,
+                name,
+            }),
             None => Ok(self.contents),
         }
     }
@@ -271,7 +333,11 @@ impl Reader {
 
 fn newest_time(value: &Value) -> Option<Timestamp> {
     let of_field = |(name, field): (&String, &Value)| {
-        if PAST_TIMES.contains(&name.as_str()) { field.as_str()?.parse().ok() } else { newest_time(field) }
+        if PAST_TIMES.contains(&name.as_str()) {
+            field.as_str()?.parse().ok()
+        } else {
+            newest_time(field)
+        }
     };
     match value {
         Value::Object(fields) => fields.iter().filter_map(of_field).max(),
@@ -281,14 +347,29 @@ fn newest_time(value: &Value) -> Option<Timestamp> {
 }
 
 fn describe_kinds(snapshot: &Snapshot, others: &BTreeMap<String, usize>) -> String {
-    let ours = [("Pod", snapshot.pods.len()), ("PersistentVolumeClaim", snapshot.claims.len())];
+    let ours = [
+        ("Pod", snapshot.pods.len()),
+        ("PersistentVolumeClaim", snapshot.claims.len()),
+    ];
     let found: Vec<String> = ours
         .into_iter()
         .filter(|(_, count)| *count > 0)
         .chain(others.iter().map(|(kind, count)| (kind.as_str(), *count)))
         .map(|(kind, count)| format!("{count} {kind}"))
         .collect();
-    let has_members = snapshot.pods.iter().flat_map(|pod| &pod.meta.owners).any(|owner| owner.kind == "StatefulSet");
-    let remark = if has_members { "; `kubectl cluster-info dump` leaves StatefulSets out" } else { "" };
-    if found.is_empty() { String::new() } else { format!(" (it contains {}){remark}", found.join(", ")) }
+    let has_members = snapshot
+        .pods
+        .iter()
+        .flat_map(|pod| &pod.meta.owners)
+        .any(|owner| owner.kind == "StatefulSet");
+    let remark = if has_members {
+        "; `kubectl cluster-info dump` leaves StatefulSets out"
+    } else {
+        ""
+    };
+    if found.is_empty() {
+        String::new()
+    } else {
+        format!(" (it contains {}){remark}", found.join(", "))
+    }
 }

@@ -72,16 +72,29 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     if let Some(typed) = completion_request(&args) {
         let ui = Ui::of_process(Settings::default());
         return finish(
-            ui.print(&complete::render_completions(Cli::command(), typed)).map(|_| ()).map_err(Failure::from),
+            ui.print(&complete::render_completions(Cli::command(), typed))
+                .map(|_| ())
+                .map_err(Failure::from),
             &ui,
         );
     }
     if std::env::var_os(VARIABLE).is_some() {
-        let mut typed: Vec<OsString> = args.iter().skip_while(|word| *word != "--").skip(2).cloned().collect();
+        let mut typed: Vec<OsString> = args
+            .iter()
+            .skip_while(|word| *word != "--")
+            .skip(2)
+            .cloned()
+            .collect();
         typed.pop();
-        CompleteEnv::with_factory(|| complete::add_name_completers(Cli::command(), &typed)).var(VARIABLE).complete();
+        CompleteEnv::with_factory(|| complete::add_name_completers(Cli::command(), &typed))
+            .var(VARIABLE)
+            .complete();
     }
-    let parser = if args.contains(&"-h".into()) { help::shorten(parser()) } else { parser() };
+    let parser = if args.contains(&"-h".into()) {
+        help::shorten(parser())
+    } else {
+        parser()
+    };
     let args = words::translate(&parser, args);
     let expects_result = words::expects_result(&parser, &args);
     let cli = match parser
@@ -91,34 +104,61 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     {
         Ok(cli) => cli,
         Err(error) => {
-            // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not an error.
+            // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not
+            // an error.
             let _ = error.print();
             if error.use_stderr() && expects_result {
-                let _ = Ui::of_process(Settings::default()).print(&records::usage_error(&error).line(now()));
+                let _ = Ui::of_process(Settings::default())
+                    .print(&records::usage_error(&error).line(now()));
             }
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()));
+            return ExitCode::from(
+                u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()),
+            );
         }
     };
-    let settings = Settings { colour: cli.color, verbosity: cli.verbosity() };
+    let settings = Settings {
+        colour: cli.color,
+        verbosity: cli.verbosity(),
+    };
     start_debug_log(settings);
     let ui = Ui::of_process(settings).with_flags(cli.flags());
     let Subcommand::Command(command) = cli.command else {
-        return finish(ui.print(&help::options(&Cli::command()).to_string()).map(|_| ()).map_err(Failure::from), &ui);
+        return finish(
+            ui.print(&help::options(&Cli::command()).to_string())
+                .map(|_| ())
+                .map_err(Failure::from),
+            &ui,
+        );
     };
-    let context = Context { connect: cli.connect, namespaces: cli.namespaces, ui, now, records: Records::default() };
+    let context = Context {
+        connect: cli.connect,
+        namespaces: cli.namespaces,
+        ui,
+        now,
+        records: Records::default(),
+    };
     let outcome = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot start the event loop: {error}")))
+        .map_err(|error| {
+            Failure::new(
+                FailureKind::Unexpected,
+                format!("cannot start the event loop: {error}"),
+            )
+        })
         .and_then(|runtime| runtime.block_on(command.run(&context)));
     finish(outcome, &context.ui)
 }
 
 impl Cli {
-    /// The flags that suggested commands need to reach the same cluster and journals. Credentials are never printed.
+    /// The flags that suggested commands need to reach the same cluster and journals. Credentials
+    /// are never printed.
     fn flags(&self) -> CommandFlags {
         let connect = &self.connect;
-        let kubeconfig = connect.kubeconfig.as_ref().map(|path| path.display().to_string());
+        let kubeconfig = connect
+            .kubeconfig
+            .as_ref()
+            .map(|path| path.display().to_string());
         let connection = [
             ("--kubeconfig", &kubeconfig),
             ("--context", &connect.context),
@@ -128,9 +168,17 @@ impl Cli {
             ("--as", &connect.as_user),
             ("--as-uid", &connect.as_uid),
         ];
-        let given = connection.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
-        let groups = connect.as_group.iter().map(|group| ("--as-group", group.as_str()));
-        CommandFlags::new(given.chain(groups), self.namespaces.journal_namespace().as_ref())
+        let given = connection
+            .into_iter()
+            .filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
+        let groups = connect
+            .as_group
+            .iter()
+            .map(|group| ("--as-group", group.as_str()));
+        CommandFlags::new(
+            given.chain(groups),
+            self.namespaces.journal_namespace().as_ref(),
+        )
     }
 
     fn verbosity(&self) -> Verbosity {
@@ -156,7 +204,8 @@ fn finish(outcome: Result<(), Failure>, ui: &Ui) -> ExitCode {
     failure.exit_code()
 }
 
-/// The words to complete. kubectl asks through the name of the program or through its first argument.
+/// The words to complete. kubectl asks through the name of the program or through its first
+/// argument.
 fn completion_request(args: &[OsString]) -> Option<Vec<OsString>> {
     let started_as = Path::new(args.first()?).file_stem()?;
     if started_as == COMPLETER {

@@ -7,9 +7,17 @@ use clap::error::{ContextKind, ContextValue};
 
 /// Guessed verbs that must not simply run, and the commands that do their jobs.
 const TIPS: [(&[&str], &[&str]); 12] = [
-    (&["show", "ls", "info", "check", "health", "doctor", "diagnose", "watch", "top", "logs"], &["status"]),
+    (
+        &[
+            "show", "ls", "info", "check", "health", "doctor", "diagnose", "watch", "top", "logs",
+        ],
+        &["status"],
+    ),
     (&["snapshot", "dump", "bundle"], &["report"]),
-    (&["psql", "mysql", "sql", "shell", "connect", "cli"], &["exec"]),
+    (
+        &["psql", "mysql", "sql", "shell", "connect", "cli"],
+        &["exec"],
+    ),
     (&["switch", "stepdown", "demote"], &["promote"]),
     (&["upgrade", "update", "apply"], &["rollout"]),
     (&["scale"], &["scale-up", "scale-down"]),
@@ -18,21 +26,36 @@ const TIPS: [(&[&str], &[&str]); 12] = [
     (&["move", "relocate"], &["migrate"]),
     (&["cordon", "evacuate", "evict", "maintenance"], &["drain"]),
     (&["reinit", "reclone", "resync", "repair"], &["rebuild"]),
-    (&["rollback", "revert", "abort", "cancel", "continue"], &["undo", "resume"]),
+    (
+        &["rollback", "revert", "abort", "cancel", "continue"],
+        &["undo", "resume"],
+    ),
 ];
 
 /// Replaces the phrases that an alias cannot express. The first argument is the program.
 pub(super) fn translate(parser: &Command, mut args: Vec<OsString>) -> Vec<OsString> {
     let takes_value = |word: &OsString| {
-        parser.get_arguments().filter(|arg| arg.get_action().takes_values()).any(|arg| {
-            let spellings =
-                [arg.get_long().map(|long| format!("--{long}")), arg.get_short().map(|short| format!("-{short}"))];
-            spellings.iter().flatten().any(|spelling| word == spelling.as_str())
-        })
+        parser
+            .get_arguments()
+            .filter(|arg| arg.get_action().takes_values())
+            .any(|arg| {
+                let spellings = [
+                    arg.get_long().map(|long| format!("--{long}")),
+                    arg.get_short().map(|short| format!("-{short}")),
+                ];
+                spellings
+                    .iter()
+                    .flatten()
+                    .any(|spelling| word == spelling.as_str())
+            })
     };
-    let is_word = |at: &usize| !args[*at].as_encoded_bytes().starts_with(b"-") && !takes_value(&args[at - 1]);
+    let is_word =
+        |at: &usize| !args[*at].as_encoded_bytes().starts_with(b"-") && !takes_value(&args[at - 1]);
     let places: Vec<usize> = (1..args.len()).filter(is_word).take(3).collect();
-    let words: Vec<&str> = places.iter().map(|at| args[*at].to_str().unwrap_or_default()).collect();
+    let words: Vec<&str> = places
+        .iter()
+        .map(|at| args[*at].to_str().unwrap_or_default())
+        .collect();
     let (length, replacement): (usize, &[&str]) = match words[..] {
         ["version"] => (1, &["--version"]),
         ["help"] => (1, &["--help"]),
@@ -52,20 +75,35 @@ pub(super) fn translate(parser: &Command, mut args: Vec<OsString>) -> Vec<OsStri
 
 /// Whether the words ask for a change with `-o json`, even if they cannot be parsed.
 pub(super) fn expects_result(parser: &Command, args: &[OsString]) -> bool {
-    let command = args.iter().skip(1).find_map(|word| parser.find_subcommand(word));
-    let is_change = command.is_some_and(|command| command.get_arguments().any(|arg| arg.get_id() == "yes"));
-    let in_one_word = args.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag));
-    let in_two_words = args.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json");
+    let command = args
+        .iter()
+        .skip(1)
+        .find_map(|word| parser.find_subcommand(word));
+    let is_change =
+        command.is_some_and(|command| command.get_arguments().any(|arg| arg.get_id() == "yes"));
+    let in_one_word = args.iter().any(|word| {
+        ["-ojson", "-o=json", "--output=json"]
+            .iter()
+            .any(|flag| word == flag)
+    });
+    let in_two_words = args
+        .windows(2)
+        .any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json");
     is_change && (in_one_word || in_two_words)
 }
 
 /// Suggests a command by the meaning of an unknown one. clap goes by its spelling.
 pub(super) fn with_tip(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
-        && let Some((_, commands)) = TIPS.iter().find(|(words, _)| words.contains(&word.as_str()))
+        && let Some((_, commands)) = TIPS
+            .iter()
+            .find(|(words, _)| words.contains(&word.as_str()))
     {
         let commands = commands.iter().map(ToString::to_string).collect();
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(commands));
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::Strings(commands),
+        );
     }
     error
 }

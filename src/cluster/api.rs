@@ -1,5 +1,6 @@
-//! Reads and changes single objects. Changes are patches, never decoded objects, and are not retried here. A conditional one fails with
-//! [`ClusterError::Outdated`] if the object has changed since it was read; nothing was written then.
+//! Reads and changes single objects. Changes are patches, never decoded objects, and are not
+//! retried here. A conditional one fails with [`ClusterError::Outdated`] if the object has changed
+//! since it was read; nothing was written then.
 
 use std::marker::PhantomData;
 
@@ -35,13 +36,21 @@ pub enum RequestMode {
 
 impl RequestMode {
     fn query(self) -> String {
-        let dry = if self == Self::DryRun { "&dryRun=All" } else { "" };
+        let dry = if self == Self::DryRun {
+            "&dryRun=All"
+        } else {
+            ""
+        };
         format!("?fieldManager={MANAGER}{dry}")
     }
 
     /// The field `dryRun` of `DeleteOptions`.
     fn dry_run(self) -> Value {
-        if self == Self::DryRun { json!(["All"]) } else { json!([]) }
+        if self == Self::DryRun {
+            json!(["All"])
+        } else {
+            json!([])
+        }
     }
 }
 
@@ -64,7 +73,9 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Stored<K>, ClusterError> {
-        self.cluster.get_object(&format!("{}/{name}", self.path), &Self::action("get")).await
+        self.cluster
+            .get_object(&format!("{}/{name}", self.path), &Self::action("get"))
+            .await
     }
 
     /// Reads an object; `None` if it does not exist.
@@ -80,7 +91,11 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
     }
 
     /// Lists the objects that have a label with this value.
-    pub(crate) async fn list_labelled(&self, label: &str, value: &str) -> Result<Vec<Stored<K>>, ClusterError> {
+    pub(crate) async fn list_labelled(
+        &self,
+        label: &str,
+        value: &str,
+    ) -> Result<Vec<Stored<K>>, ClusterError> {
         let query = form_urlencoded::Serializer::new(String::new())
             .append_pair("labelSelector", &format!("{label}={value}"))
             .finish();
@@ -90,25 +105,44 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
     async fn list_at(&self, path: &str) -> Result<Vec<Stored<K>>, ClusterError> {
         let action = Self::action("list");
         match json_items(&self.cluster.get(path, JSON, &action).await?) {
-            Ok((items, None)) => items.into_iter().map(|item| self.cluster.decode(item, &action)).collect(),
-            Ok((_, Some(_))) => Err(self.cluster.unexpected_response(&action, "the list is incomplete")),
+            Ok((items, None)) => items
+                .into_iter()
+                .map(|item| self.cluster.decode(item, &action))
+                .collect(),
+            Ok((_, Some(_))) => Err(self
+                .cluster
+                .unexpected_response(&action, "the list is incomplete")),
             Err(why) => Err(self.cluster.unexpected_response(&action, why)),
         }
     }
 
     pub(crate) async fn create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
-        let (uri, action) = (format!("{}{}", self.path, self.mode.query()), Self::action("create"));
-        self.cluster.decode(self.cluster.write(Method::POST, &uri, JSON, manifest, &action).await?, &action)
+        let (uri, action) = (
+            format!("{}{}", self.path, self.mode.query()),
+            Self::action("create"),
+        );
+        self.cluster.decode(
+            self.cluster
+                .write(Method::POST, &uri, JSON, manifest, &action)
+                .await?,
+            &action,
+        )
     }
 
     /// Sends a merge patch. It is conditional if it has a uid or a resource version.
     pub(crate) async fn patch(&self, name: &str, patch: &Value) -> Result<Stored<K>, ClusterError> {
-        self.send_patch(name, MERGE_PATCH, patch, &Self::action("patch")).await
+        self.send_patch(name, MERGE_PATCH, patch, &Self::action("patch"))
+            .await
     }
 
     /// Sends a JSON patch, which tests the values that it is based on.
-    pub(crate) async fn patch_json(&self, name: &str, operations: &Value) -> Result<Stored<K>, ClusterError> {
-        self.send_patch(name, JSON_PATCH, operations, &Self::action("patch")).await
+    pub(crate) async fn patch_json(
+        &self,
+        name: &str,
+        operations: &Value,
+    ) -> Result<Stored<K>, ClusterError> {
+        self.send_patch(name, JSON_PATCH, operations, &Self::action("patch"))
+            .await
     }
 
     async fn send_patch<T: DeserializeOwned>(
@@ -119,7 +153,12 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         action: &str,
     ) -> Result<Stored<T>, ClusterError> {
         let uri = format!("{}/{name}{}", self.path, self.mode.query());
-        self.cluster.decode(self.cluster.write(Method::PATCH, &uri, content_type, patch, action).await?, action)
+        self.cluster.decode(
+            self.cluster
+                .write(Method::PATCH, &uri, content_type, patch, action)
+                .await?,
+            action,
+        )
     }
 
     /// Deletes an object, if it has this uid. A missing object is not an error.
@@ -128,13 +167,28 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
     }
 
     /// Like [`Self::delete`], with further fields of `DeleteOptions`.
-    pub(crate) async fn delete_with(&self, name: &str, uid: &str, mut options: Value) -> Result<(), ClusterError> {
+    pub(crate) async fn delete_with(
+        &self,
+        name: &str,
+        uid: &str,
+        mut options: Value,
+    ) -> Result<(), ClusterError> {
         options["apiVersion"] = json!("v1");
         options["kind"] = json!("DeleteOptions");
         options["preconditions"]["uid"] = json!(uid);
         options["dryRun"] = self.mode.dry_run();
         let path = format!("{}/{name}", self.path);
-        match self.cluster.write(Method::DELETE, &path, JSON, &options, &Self::action("delete")).await {
+        match self
+            .cluster
+            .write(
+                Method::DELETE,
+                &path,
+                JSON,
+                &options,
+                &Self::action("delete"),
+            )
+            .await
+        {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -149,24 +203,43 @@ impl<K: Metadata<Ty = ObjectMeta> + DeserializeOwned> Api<'_, K> {
     pub(crate) async fn get_same(&self, name: &str, uid: &Uid) -> Result<Stored<K>, ClusterError> {
         let found = self.get(name).await?;
         if found.uid() != uid.as_str() {
-            return Err(ClusterError::NotFound(format!("{}/{name} was deleted and recreated", K::URL_PATH_SEGMENT)));
+            return Err(ClusterError::NotFound(format!(
+                "{}/{name} was deleted and recreated",
+                K::URL_PATH_SEGMENT
+            )));
         }
         Ok(found)
     }
 
     /// Reads an object; `None` if it was deleted, or deleted and recreated.
-    pub(crate) async fn find_same(&self, name: &str, uid: &Uid) -> Result<Option<Stored<K>>, ClusterError> {
-        Ok(self.find(name).await?.filter(|found| found.uid() == uid.as_str()))
+    pub(crate) async fn find_same(
+        &self,
+        name: &str,
+        uid: &Uid,
+    ) -> Result<Option<Stored<K>>, ClusterError> {
+        Ok(self
+            .find(name)
+            .await?
+            .filter(|found| found.uid() == uid.as_str()))
     }
 
     /// Sends a merge patch that applies only if the object has not changed since it was read.
-    pub(crate) async fn patch_unchanged(&self, read: &Stored<K>, mut patch: Value) -> Result<Stored<K>, ClusterError> {
+    pub(crate) async fn patch_unchanged(
+        &self,
+        read: &Stored<K>,
+        mut patch: Value,
+    ) -> Result<Stored<K>, ClusterError> {
         patch["metadata"]["resourceVersion"] = json!(read.version());
         self.patch(read.name(), &patch).await
     }
 
-    /// Sets annotations of the object that was read, and removes those that are null. Fails if another object has its name by now.
-    pub(crate) async fn annotate(&self, read: &Stored<K>, annotations: Value) -> Result<(), ClusterError> {
+    /// Sets annotations of the object that was read, and removes those that are null. Fails if
+    /// another object has its name by now.
+    pub(crate) async fn annotate(
+        &self,
+        read: &Stored<K>,
+        annotations: Value,
+    ) -> Result<(), ClusterError> {
         let patch = json!({"metadata": {"uid": read.uid(), "annotations": annotations}});
         self.patch(read.name(), &patch).await.map(drop)
     }
@@ -174,16 +247,34 @@ impl<K: Metadata<Ty = ObjectMeta> + DeserializeOwned> Api<'_, K> {
 
 impl Api<'_, StatefulSet> {
     pub(crate) async fn scale(&self, name: &str) -> Result<Stored<Scale>, ClusterError> {
-        self.cluster.get_object(&format!("{}/{name}/scale", self.path), "get statefulsets/scale").await
+        self.cluster
+            .get_object(
+                &format!("{}/{name}/scale", self.path),
+                "get statefulsets/scale",
+            )
+            .await
     }
 
-    pub(crate) async fn patch_scale(&self, name: &str, patch: &Value) -> Result<Stored<Scale>, ClusterError> {
-        self.send_patch(&format!("{name}/scale"), MERGE_PATCH, patch, "patch statefulsets/scale").await
+    pub(crate) async fn patch_scale(
+        &self,
+        name: &str,
+        patch: &Value,
+    ) -> Result<Stored<Scale>, ClusterError> {
+        self.send_patch(
+            &format!("{name}/scale"),
+            MERGE_PATCH,
+            patch,
+            "patch statefulsets/scale",
+        )
+        .await
     }
 }
 
 impl Cluster {
-    pub(crate) fn namespaced<K: Resource<Scope = NamespaceResourceScope>>(&self, namespace: &Namespace) -> Api<'_, K> {
+    pub(crate) fn namespaced<K: Resource<Scope = NamespaceResourceScope>>(
+        &self,
+        namespace: &Namespace,
+    ) -> Api<'_, K> {
         self.api(&Scope::One(namespace.clone()))
     }
 
@@ -192,10 +283,16 @@ impl Cluster {
     }
 
     fn api<K: Resource>(&self, scope: &Scope) -> Api<'_, K> {
-        Api { cluster: self, path: path::<K>(scope), mode: RequestMode::Apply, kind: PhantomData }
+        Api {
+            cluster: self,
+            path: path::<K>(scope),
+            mode: RequestMode::Apply,
+            kind: PhantomData,
+        }
     }
 
-    /// Evicts a pod, if it has this uid. A missing pod is not an error. Returns `false` if a PDB does not allow the eviction now.
+    /// Evicts a pod, if it has this uid. A missing pod is not an error. Returns `false` if a PDB
+    /// does not allow the eviction now.
     pub(crate) async fn evict(
         &self,
         namespace: &Namespace,
@@ -210,10 +307,15 @@ impl Cluster {
             "deleteOptions": {"preconditions": {"uid": uid}, "dryRun": mode.dry_run()},
         });
         let path = format!("{}/{name}/eviction", self.namespaced::<Pod>(namespace).path);
-        match self.write(Method::POST, &path, JSON, &eviction, "create pods/eviction").await {
+        match self
+            .write(Method::POST, &path, JSON, &eviction, "create pods/eviction")
+            .await
+        {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(true),
             // An overloaded API server returns 429, too.
-            Err(ClusterError::Server { code: 429, message, .. }) if message.contains("disruption budget") => Ok(false),
+            Err(ClusterError::Server {
+                code: 429, message, ..
+            }) if message.contains("disruption budget") => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -226,21 +328,44 @@ impl Cluster {
         review["apiVersion"] = json!(K::API_VERSION);
         review["kind"] = json!(K::KIND);
         let action = Api::<K>::action("create");
-        self.decode(self.write(Method::POST, &path::<K>(&Scope::All), JSON, &review, &action).await?, &action)
+        self.decode(
+            self.write(
+                Method::POST,
+                &path::<K>(&Scope::All),
+                JSON,
+                &review,
+                &action,
+            )
+            .await?,
+            &action,
+        )
     }
 
     /// The user name, as the API server reports it.
     pub(crate) async fn user(&self) -> Result<String, ClusterError> {
         let review = self.review::<SelfSubjectReview>(json!({})).await?;
-        let name = review.status.as_ref().and_then(|status| status.user_info.as_ref()?.username.clone());
-        name.ok_or_else(|| self.unexpected_response("create selfsubjectreviews", "it has no user name"))
+        let name = review
+            .status
+            .as_ref()
+            .and_then(|status| status.user_info.as_ref()?.username.clone());
+        name.ok_or_else(|| {
+            self.unexpected_response("create selfsubjectreviews", "it has no user name")
+        })
     }
 
-    async fn get_object<K: DeserializeOwned>(&self, path: &str, action: &str) -> Result<Stored<K>, ClusterError> {
-        self.decode(self.parse(&self.get(path, JSON, action).await?, action)?, action)
+    async fn get_object<K: DeserializeOwned>(
+        &self,
+        path: &str,
+        action: &str,
+    ) -> Result<Stored<K>, ClusterError> {
+        self.decode(
+            self.parse(&self.get(path, JSON, action).await?, action)?,
+            action,
+        )
     }
 
-    /// Sends one change, once. After an error, the caller must find out whether the change was applied.
+    /// Sends one change, once. After an error, the caller must find out whether the change was
+    /// applied.
     async fn write(
         &self,
         method: Method,
@@ -254,8 +379,12 @@ impl Cluster {
             .uri(path)
             .body(Body::from(body.to_string().into_bytes()))
             .map_err(|error| ClusterError::Malformed(format!("{action}: invalid path: {error}")))?;
-        request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static(JSON));
-        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+        request
+            .headers_mut()
+            .insert(header::ACCEPT, HeaderValue::from_static(JSON));
+        request
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
         self.parse(&self.send(request, action).await?, action)
     }
 
@@ -263,8 +392,13 @@ impl Cluster {
         serde_json::from_slice(response).map_err(|error| self.unexpected_response(action, error))
     }
 
-    fn decode<K: DeserializeOwned>(&self, object: Value, action: &str) -> Result<Stored<K>, ClusterError> {
+    fn decode<K: DeserializeOwned>(
+        &self,
+        object: Value,
+        action: &str,
+    ) -> Result<Stored<K>, ClusterError> {
         // The error of the decoder would quote the value, which may be a secret.
-        Stored::decode(object).ok_or_else(|| self.unexpected_response(action, "an object does not match its schema"))
+        Stored::decode(object)
+            .ok_or_else(|| self.unexpected_response(action, "an object does not match its schema"))
     }
 }

@@ -17,7 +17,8 @@ pub struct ConnectArgs {
     /// Path to the kubeconfig file [default: $KUBECONFIG, then ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Path to the kuberc file, for its policy on credential plugins [default: $KUBERC, then ~/.kube/kuberc]
+    /// Path to the kuberc file, for its policy on credential plugins [default: $KUBERC, then
+    /// ~/.kube/kuberc]
     #[arg(long, global = true, value_name = "FILE")]
     pub kuberc: Option<PathBuf>,
     /// Context of the kubeconfig to use
@@ -68,12 +69,14 @@ pub struct ConnectArgs {
 }
 
 impl ConnectArgs {
-    /// The contexts, clusters or users of the kubeconfig, for completion; none if it cannot be read.
+    /// The contexts, clusters or users of the kubeconfig, for completion; none if it cannot be
+    /// read.
     pub fn kubeconfig_names(&self, entry: KubeconfigEntry) -> Vec<String> {
         kubeconfig::names(self, entry)
     }
 
-    /// The flags with which kubectl reaches the same cluster as the same user. A session has no timeout.
+    /// The flags with which kubectl reaches the same cluster as the same user. A session has no
+    /// timeout.
     pub fn kubectl_flags(&self) -> Vec<String> {
         let path = |path: &PathBuf| path.display().to_string();
         let values = [
@@ -90,11 +93,19 @@ impl ConnectArgs {
             ("client-certificate", &self.client_certificate),
             ("client-key", &self.client_key),
             ("tls-server-name", &self.tls_server_name),
-            ("insecure-skip-tls-verify", &self.insecure_skip_tls_verify.then(|| true.to_string())),
+            (
+                "insecure-skip-tls-verify",
+                &self.insecure_skip_tls_verify.then(|| true.to_string()),
+            ),
         ];
-        let given = values.into_iter().filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
+        let given = values
+            .into_iter()
+            .filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
         let groups = self.as_group.iter().map(|group| ("as-group", group));
-        given.chain(groups).map(|(flag, value)| format!("--{flag}={value}")).collect()
+        given
+            .chain(groups)
+            .map(|(flag, value)| format!("--{flag}={value}"))
+            .collect()
     }
 }
 
@@ -113,8 +124,14 @@ pub enum Prompts {
 /// # Errors
 /// If the text is not a duration.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let seconds = if text.bytes().all(|byte| byte.is_ascii_digit()) { format!("{text}s") } else { text.to_owned() };
-    let span: jiff::SignedDuration = seconds.parse().map_err(|_| "write it as 30s, 2m or 1h".to_owned())?;
+    let seconds = if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        format!("{text}s")
+    } else {
+        text.to_owned()
+    };
+    let span: jiff::SignedDuration = seconds
+        .parse()
+        .map_err(|_| "write it as 30s, 2m or 1h".to_owned())?;
     Duration::try_from(span).map_err(|_| "it cannot be negative".to_owned())
 }
 
@@ -126,14 +143,19 @@ pub(super) struct Connection {
     pub(super) namespace: String,
 }
 
-/// Creates a client. Credential plugins run here, before any progress line, because they may prompt the user.
+/// Creates a client. Credential plugins run here, before any progress line, because they may prompt
+/// the user.
 pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterError> {
     let (mut config, context) = kubeconfig::configure(args)?;
     // `Cluster::with_timeout` has one timeout for connecting and the response together.
     config.connect_timeout = None;
     // `Cluster::get` retries: the client itself would retry for minutes without any message.
     config.default_retry = false;
-    let mut server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
+    let mut server = config
+        .cluster_url
+        .to_string()
+        .trim_end_matches('/')
+        .to_owned();
     if let Some(proxy) = &config.proxy_url {
         server = format!("{server} (through the proxy {})", proxy::describe(proxy));
     }
@@ -143,17 +165,39 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
         .await
         .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
         .map_err(|error| to_cluster_error(&error, &server, plugin.as_ref()))?;
-    Ok(Connection { client, server, context, namespace })
+    Ok(Connection {
+        client,
+        server,
+        context,
+        namespace,
+    })
 }
 
-fn to_cluster_error(error: &kube::Error, server: &str, plugin: Option<&ExecConfig>) -> ClusterError {
+fn to_cluster_error(
+    error: &kube::Error,
+    server: &str,
+    plugin: Option<&ExecConfig>,
+) -> ClusterError {
     let kube::Error::Auth(error) = error else {
         let message = format!("cannot create a client for {server}: {}", root_cause(error));
-        return if is_file_error(error) { ClusterError::Unreadable(message) } else { ClusterError::Config(message) };
+        return if is_file_error(error) {
+            ClusterError::Unreadable(message)
+        } else {
+            ClusterError::Config(message)
+        };
     };
-    let name = plugin.and_then(|plugin| plugin.command.as_deref()).unwrap_or("user.exec of the kubeconfig");
-    let install_hint = plugin.and_then(|plugin| plugin.install_hint.as_deref()).map(str::trim).unwrap_or_default();
+    let name = plugin
+        .and_then(|plugin| plugin.command.as_deref())
+        .unwrap_or("user.exec of the kubeconfig");
+    let install_hint = plugin
+        .and_then(|plugin| plugin.install_hint.as_deref())
+        .map(str::trim)
+        .unwrap_or_default();
     let why = describe_auth(error, name);
-    let install_hint = if install_hint.is_empty() { String::new() } else { format!("; {install_hint}") };
+    let install_hint = if install_hint.is_empty() {
+        String::new()
+    } else {
+        format!("; {install_hint}")
+    };
     ClusterError::Credentials(format!("no credentials for {server}: {why}{install_hint}"))
 }

@@ -6,7 +6,8 @@ use crate::wire::Status;
 
 /// Why a request to the cluster failed.
 ///
-/// Errors of libraries are never shown as they are: they repeat themselves, may contain secrets, or use terms of Rust.
+/// Errors of libraries are never shown as they are: they repeat themselves, may contain secrets, or
+/// use terms of Rust.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
     /// The kubeconfig has no usable cluster.
@@ -55,7 +56,8 @@ pub enum ClusterError {
     /// Another user or controller changed the object in the meantime.
     #[error("{0}")]
     Conflict(String),
-    /// The object changed between reading and writing; nothing was written. Read it again and retry.
+    /// The object changed between reading and writing; nothing was written. Read it again and
+    /// retry.
     #[error("{0}")]
     Outdated(String),
     /// The continue token of a paged list has expired.
@@ -87,32 +89,47 @@ pub enum ClusterError {
 
 impl ClusterError {
     /// Converts an unsuccessful response; `action` is verb and resource.
-    pub(super) fn from_response(code: StatusCode, status: Option<Status>, action: &str, server: &str) -> Self {
-        let message = status.map(|status| status.message).filter(|message| !message.is_empty());
+    pub(super) fn from_response(
+        code: StatusCode,
+        status: Option<Status>,
+        action: &str,
+        server: &str,
+    ) -> Self {
+        let message = status
+            .map(|status| status.message)
+            .filter(|message| !message.is_empty());
         match code {
-            StatusCode::UNAUTHORIZED => Self::Unauthorized { server: server.to_owned() },
+            StatusCode::UNAUTHORIZED => Self::Unauthorized {
+                server: server.to_owned(),
+            },
             StatusCode::FORBIDDEN if !message.as_deref().is_some_and(is_admission_denial) => {
-                Self::Forbidden { action: action.to_owned() }
+                Self::Forbidden {
+                    action: action.to_owned(),
+                }
             }
             StatusCode::NOT_FOUND => {
-                let unknown = || Self::NotServed { server: server.to_owned(), action: action.to_owned() };
+                let unknown = || Self::NotServed {
+                    server: server.to_owned(),
+                    action: action.to_owned(),
+                };
                 message.map_or_else(unknown, Self::NotFound)
             }
-            code if code.is_redirection() => {
-                Self::Malformed(format!("the server at {server} returned a redirect for \"{action}\" ({code})"))
-            }
+            code if code.is_redirection() => Self::Malformed(format!(
+                "the server at {server} returned a redirect for \"{action}\" ({code})"
+            )),
             StatusCode::GONE => Self::Expired,
             StatusCode::CONFLICT if message.as_deref().is_some_and(is_version_conflict) => {
                 Self::Outdated(message.unwrap_or_default())
             }
-            StatusCode::CONFLICT => {
-                Self::Conflict(message.unwrap_or_else(|| "another user or controller changed it".to_owned()))
-            }
+            StatusCode::CONFLICT => Self::Conflict(
+                message.unwrap_or_else(|| "another user or controller changed it".to_owned()),
+            ),
             _ => Self::Server {
                 server: server.to_owned(),
                 action: action.to_owned(),
                 code: code.as_u16(),
-                message: message.unwrap_or_else(|| code.canonical_reason().unwrap_or("an error").to_owned()),
+                message: message
+                    .unwrap_or_else(|| code.canonical_reason().unwrap_or("an error").to_owned()),
             },
         }
     }
@@ -122,7 +139,10 @@ impl ClusterError {
         if let kube::Error::Auth(error) = error {
             return Self::Credentials(describe_auth(error, "user.exec of the kubeconfig"));
         }
-        Self::Unreachable { server: server.to_owned(), why: root_cause(error) }
+        Self::Unreachable {
+            server: server.to_owned(),
+            why: root_cause(error),
+        }
     }
 
     /// Whether a `ResourceQuota` has refused the request.
@@ -152,7 +172,8 @@ impl ClusterError {
         }
     }
 
-    /// Whether it is unknown if a change was applied, or the change may be sent again: the server was busy, or its response was lost.
+    /// Whether it is unknown if a change was applied, or the change may be sent again: the server
+    /// was busy, or its response was lost.
     pub fn is_outcome_unknown(&self) -> bool {
         self.is_transient() || matches!(self, Self::TimedOut(_) | Self::Malformed(_))
     }
@@ -160,37 +181,54 @@ impl ClusterError {
     /// Recognises in a message of the API server that it cannot connect to a kubelet.
     pub(super) fn kubelet_unreachable(message: &str, node: &str) -> Option<Self> {
         let prefixes = ["error dialing backend: ", "error trying to reach service: "];
-        let (_, why) = prefixes.into_iter().find_map(|prefix| message.split_once(prefix))?;
+        let (_, why) = prefixes
+            .into_iter()
+            .find_map(|prefix| message.split_once(prefix))?;
         let why = why.strip_prefix("dial tcp ").unwrap_or(why).to_owned();
-        Some(Self::KubeletUnreachable { node: node.to_owned(), why })
+        Some(Self::KubeletUnreachable {
+            node: node.to_owned(),
+            why,
+        })
     }
 }
 
-/// Whether the object has changed. The server uses code 409 also for a recreated object and for a name that exists already.
+/// Whether the object has changed. The server uses code 409 also for a recreated object and for a
+/// name that exists already.
 fn is_version_conflict(message: &str) -> bool {
-    ["the object has been modified", "ResourceVersion in "].iter().any(|marker| message.contains(marker))
+    ["the object has been modified", "ResourceVersion in "]
+        .iter()
+        .any(|marker| message.contains(marker))
 }
 
-/// Whether an admission policy refused the request, not RBAC: `pods "x" is forbidden: exceeded quota: ...` has the reason.
+/// Whether an admission policy refused the request, not RBAC:
+/// `pods "x" is forbidden: exceeded quota: ...` has the reason.
 fn is_admission_denial(message: &str) -> bool {
     message.contains(" is forbidden: ") && !message.contains(" cannot ")
 }
 
-/// Describes the failure of a credential plugin, without its command line, environment and standard output, which may contain
-/// secrets.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]
+/// Describes the failure of a credential plugin, without its command line, environment and standard
+/// output, which may contain secrets.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the client has many errors, and new versions add more"
+)]
 pub(super) fn describe_auth(error: &kube::client::AuthError, plugin: &str) -> String {
     use kube::client::AuthError;
     match error {
         AuthError::AuthExecStart(error) if error.kind() == std::io::ErrorKind::NotFound => {
             format!("the credential plugin `{plugin}` is not installed, or not on PATH")
         }
-        AuthError::AuthExecStart(error) => format!("the credential plugin `{plugin}` could not be started: {error}"),
+        AuthError::AuthExecStart(error) => {
+            format!("the credential plugin `{plugin}` could not be started: {error}")
+        }
         AuthError::AuthExecRun { out, .. } => {
             let stderr = String::from_utf8_lossy(&out.stderr);
             let stderr = stderr.lines().map(str::trim).find(|line| !line.is_empty());
             let stderr = stderr.map_or(String::new(), |line| format!(": {line}"));
-            format!("the credential plugin `{plugin}` failed ({}){stderr}", out.status)
+            format!(
+                "the credential plugin `{plugin}` failed ({}){stderr}",
+                out.status
+            )
         }
         AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
             format!("the credential plugin `{plugin}` did not return valid credentials")
@@ -202,7 +240,9 @@ pub(super) fn describe_auth(error: &kube::client::AuthError, plugin: &str) -> St
 /// The innermost cause of an error: the outer ones repeat it, or name internal layers.
 pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let unreadable_file = causes(error).find_map(unreadable_file);
-    unreadable_file.or_else(|| causes(error).last().map(ToString::to_string)).unwrap_or_default()
+    unreadable_file
+        .or_else(|| causes(error).last().map(ToString::to_string))
+        .unwrap_or_default()
 }
 
 /// Whether the cause is a file named in the kubeconfig.
@@ -217,7 +257,10 @@ fn causes<'a>(
 }
 
 /// Names the file that cannot be read: the innermost cause alone has only the reason.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the client has many errors, and new versions add more"
+)]
 fn unreadable_file(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     use kube::client::AuthError;
     use kube::config::LoadDataError;
@@ -240,28 +283,64 @@ mod tests {
     #[test]
     fn a_changed_object_is_distinguished_from_a_recreated_one() {
         for (message, is_outdated) in [
-            ("the object has been modified; please apply your changes to the latest version and try again", true),
-            ("the ResourceVersion in the precondition (7) does not match the ResourceVersion in record (8).", true),
-            ("Precondition failed: UID in precondition: a, UID in object meta: b", false),
+            (
+                "the object has been modified; please apply your changes to the latest version and \
+                 try again",
+                true,
+            ),
+            (
+                "the ResourceVersion in the precondition (7) does not match the ResourceVersion in \
+                 record (8).",
+                true,
+            ),
+            (
+                "Precondition failed: UID in precondition: a, UID in object meta: b",
+                false,
+            ),
             ("leases \"x\" already exists", false),
         ] {
-            let status = Status { message: message.to_owned(), ..Status::default() };
-            let error =
-                ClusterError::from_response(StatusCode::CONFLICT, Some(status), "patch leases", "https://cluster");
-            assert_eq!(matches!(error, ClusterError::Outdated(_)), is_outdated, "{message}");
+            let status = Status {
+                message: message.to_owned(),
+                ..Status::default()
+            };
+            let error = ClusterError::from_response(
+                StatusCode::CONFLICT,
+                Some(status),
+                "patch leases",
+                "https://cluster",
+            );
+            assert_eq!(
+                matches!(error, ClusterError::Outdated(_)),
+                is_outdated,
+                "{message}"
+            );
         }
     }
 
     #[test]
     fn a_refusing_policy_is_quoted_and_a_missing_permission_is_named() {
         let refused = |message: &str| {
-            let status = Status { message: message.to_owned(), ..Status::default() };
-            ClusterError::from_response(StatusCode::FORBIDDEN, Some(status), "create pods", "https://cluster")
-                .to_string()
+            let status = Status {
+                message: message.to_owned(),
+                ..Status::default()
+            };
+            ClusterError::from_response(
+                StatusCode::FORBIDDEN,
+                Some(status),
+                "create pods",
+                "https://cluster",
+            )
+            .to_string()
         };
-        let quota = "pods \"x\" is forbidden: exceeded quota: small, requested: cpu=2, used: cpu=3, limited: cpu=4";
-        assert!(refused(quota).contains("exceeded quota: small"), "{}", refused(quota));
-        let user = "pods is forbidden: User \"eve\" cannot create resource \"pods\" in API group \"\" in the namespace \"shop\"";
+        let quota = "pods \"x\" is forbidden: exceeded quota: small, requested: cpu=2, used: \
+                     cpu=3, limited: cpu=4";
+        assert!(
+            refused(quota).contains("exceeded quota: small"),
+            "{}",
+            refused(quota)
+        );
+        let user = "pods is forbidden: User \"eve\" cannot create resource \"pods\" in API group \
+                    \"\" in the namespace \"shop\"";
         assert_eq!(refused(user), "forbidden: create pods");
     }
 }

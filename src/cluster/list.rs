@@ -10,11 +10,15 @@ use super::{Cluster, ClusterError, JSON, METADATA, PROTOBUF};
 use crate::model::{Namespace, Snapshot};
 use crate::wire::{self, Object};
 
-/// Objects per page: large enough to make round trips negligible, small enough to keep a page below a few megabytes. In protobuf, a pod
-/// with managedFields has 6 KB, a PVC or PV a quarter of that.
+/// Objects per page: large enough to make round trips negligible, small enough to keep a page below
+/// a few megabytes. In protobuf, a pod with managedFields has 6 KB, a PVC or PV a quarter of that.
 fn page_size<K: Resource>() -> u32 {
     match K::KIND {
-        "PersistentVolumeClaim" | "PersistentVolume" | "Service" | "PodDisruptionBudget" | "Event" => 2000,
+        "PersistentVolumeClaim"
+        | "PersistentVolume"
+        | "Service"
+        | "PodDisruptionBudget"
+        | "Event" => 2000,
         _ => 500,
     }
 }
@@ -57,7 +61,8 @@ pub(crate) struct Page<T> {
 }
 
 impl Cluster {
-    /// Reads all objects of a kind into the snapshot. If one cannot be decoded, the snapshot gets a gap.
+    /// Reads all objects of a kind into the snapshot. If one cannot be decoded, the snapshot gets a
+    /// gap.
     pub(crate) async fn list<T: Object>(
         &self,
         scope: &Scope,
@@ -79,7 +84,8 @@ impl Cluster {
         }
     }
 
-    /// Reads a list once. Each page is decoded on another thread while the server prepares the next one.
+    /// Reads a list once. Each page is decoded on another thread while the server prepares the next
+    /// one.
     async fn list_once<T: Object>(
         &self,
         scope: &Scope,
@@ -87,20 +93,28 @@ impl Cluster {
         accept: &'static str,
     ) -> Result<Snapshot, ClusterError> {
         let mut part = Snapshot::default();
-        let mut next = Some(self.fetch_page::<T::Api>(scope, filter, None, accept).await?);
+        let mut next = Some(
+            self.fetch_page::<T::Api>(scope, filter, None, accept)
+                .await?,
+        );
         while let Some(body) = next.take() {
-            let Page { content, continue_token } =
-                split_page(&body).map_err(|why| self.unexpected_response(&action::<T::Api>(), why))?;
+            let Page {
+                content,
+                continue_token,
+            } = split_page(&body)
+                .map_err(|why| self.unexpected_response(&action::<T::Api>(), why))?;
             drop(body);
             let read = async {
                 match &continue_token {
-                    Some(continue_token) => {
-                        self.fetch_page::<T::Api>(scope, filter, Some(continue_token), accept).await.map(Some)
-                    }
+                    Some(continue_token) => self
+                        .fetch_page::<T::Api>(scope, filter, Some(continue_token), accept)
+                        .await
+                        .map(Some),
                     None => Ok(None),
                 }
             };
-            let (decoded, read) = tokio::join!(tokio::task::spawn_blocking(|| decode::<T>(content)), read);
+            let (decoded, read) =
+                tokio::join!(tokio::task::spawn_blocking(|| decode::<T>(content)), read);
             part.merge(decoded.map_err(|error| ClusterError::Malformed(error.to_string()))?);
             next = read?;
         }
@@ -114,9 +128,15 @@ impl Cluster {
         filter: Filter<'_>,
         continue_token: Option<&str>,
     ) -> Result<Page<Vec<Value>>, ClusterError> {
-        let body = self.fetch_page::<K>(scope, filter, continue_token, JSON).await?;
-        let (items, continue_token) = json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
-        Ok(Page { content: items.into_iter().map(|item| with_kind::<K>(item)).collect(), continue_token })
+        let body = self
+            .fetch_page::<K>(scope, filter, continue_token, JSON)
+            .await?;
+        let (items, continue_token) =
+            json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
+        Ok(Page {
+            content: items.into_iter().map(|item| with_kind::<K>(item)).collect(),
+            continue_token,
+        })
     }
 
     async fn fetch_page<K: Resource>(
@@ -128,8 +148,15 @@ impl Cluster {
     ) -> Result<Bytes, ClusterError> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.append_pair("limit", &page_size::<K>().to_string());
-        let pairs = [("labelSelector", filter.labels), ("fieldSelector", filter.fields), ("continue", continue_token)];
-        for (name, value) in pairs.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+        let pairs = [
+            ("labelSelector", filter.labels),
+            ("fieldSelector", filter.fields),
+            ("continue", continue_token),
+        ];
+        for (name, value) in pairs
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)))
+        {
             query.append_pair(name, value);
         }
         let path = format!("{}?{}", path::<K>(scope), query.finish());
@@ -137,9 +164,15 @@ impl Cluster {
     }
 
     /// Reads the names of the objects of a kind, from the first page only.
-    pub(crate) async fn names<K: Resource>(&self, scope: &Scope) -> Result<Vec<String>, ClusterError> {
-        let body = self.fetch_page::<K>(scope, Filter::default(), None, METADATA).await?;
-        let (items, _) = json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
+    pub(crate) async fn names<K: Resource>(
+        &self,
+        scope: &Scope,
+    ) -> Result<Vec<String>, ClusterError> {
+        let body = self
+            .fetch_page::<K>(scope, Filter::default(), None, METADATA)
+            .await?;
+        let (items, _) =
+            json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
         let name = |item: &Value| ObjectMeta::deserialize(item.get("metadata")?).ok()?.name;
         Ok(items.iter().filter_map(name).collect())
     }
@@ -147,7 +180,11 @@ impl Cluster {
 
 /// The path of a list. Cluster-scoped kinds ignore the namespace.
 pub(super) fn path<K: Resource>(scope: &Scope) -> String {
-    let root = if K::GROUP.is_empty() { format!("/api/{}", K::VERSION) } else { format!("/apis/{}", K::API_VERSION) };
+    let root = if K::GROUP.is_empty() {
+        format!("/api/{}", K::VERSION)
+    } else {
+        format!("/apis/{}", K::API_VERSION)
+    };
     match scope {
         Scope::One(namespace) if is_namespaced::<K>() => {
             format!("{root}/namespaces/{namespace}/{}", K::URL_PATH_SEGMENT)
@@ -157,7 +194,10 @@ pub(super) fn path<K: Resource>(scope: &Scope) -> String {
 }
 
 fn is_namespaced<K: Resource>() -> bool {
-    !matches!(K::KIND, "CSINode" | "Namespace" | "Node" | "PersistentVolume" | "StorageClass" | "VolumeAttachment")
+    !matches!(
+        K::KIND,
+        "CSINode" | "Namespace" | "Node" | "PersistentVolume" | "StorageClass" | "VolumeAttachment"
+    )
 }
 
 /// Verb and resource, for messages.
@@ -175,11 +215,22 @@ enum Items {
 fn split_page(body: &Bytes) -> Result<Page<Items>, String> {
     if body.first() == Some(&b'{') {
         let (items, continue_token) = json_items(body)?;
-        return Ok(Page { content: Items::Json(items), continue_token });
+        return Ok(Page {
+            content: Items::Json(items),
+            continue_token,
+        });
     }
-    let (items, continue_token) = wire::open_protobuf_page(body.clone())
-        .map_err(|error| if looks_like_a_web_page(body) { "a web page".to_owned() } else { error.to_string() })?;
-    Ok(Page { content: Items::Protobuf(items), continue_token })
+    let (items, continue_token) = wire::open_protobuf_page(body.clone()).map_err(|error| {
+        if looks_like_a_web_page(body) {
+            "a web page".to_owned()
+        } else {
+            error.to_string()
+        }
+    })?;
+    Ok(Page {
+        content: Items::Protobuf(items),
+        continue_token,
+    })
 }
 
 /// Decodes the objects of a page. The errors become gaps.
@@ -206,8 +257,12 @@ fn looks_like_a_web_page(body: &Bytes) -> bool {
 
 /// Splits a JSON list into its items and the token for the next page.
 pub(super) fn json_items(body: &Bytes) -> Result<(Vec<Value>, Option<String>), String> {
-    let mut list: Value = serde_json::from_slice(body).map_err(|error| format!("not JSON: {error}"))?;
-    let continue_token = list.pointer("/metadata/continue").and_then(Value::as_str).filter(|token| !token.is_empty());
+    let mut list: Value =
+        serde_json::from_slice(body).map_err(|error| format!("not JSON: {error}"))?;
+    let continue_token = list
+        .pointer("/metadata/continue")
+        .and_then(Value::as_str)
+        .filter(|token| !token.is_empty());
     let continue_token = continue_token.map(str::to_owned);
     match list.get_mut("items").map(Value::take) {
         Some(Value::Array(items)) => Ok((items, continue_token)),
@@ -216,7 +271,8 @@ pub(super) fn json_items(body: &Bytes) -> Result<(Vec<Value>, Option<String>), S
     }
 }
 
-/// Adds the kind, which items of a list do not have, so that objects of all kinds can be saved in one file.
+/// Adds the kind, which items of a list do not have, so that objects of all kinds can be saved in
+/// one file.
 fn with_kind<K: Resource>(mut item: Value) -> Value {
     if let Value::Object(fields) = &mut item {
         fields.insert("apiVersion".to_owned(), K::API_VERSION.into());

@@ -8,7 +8,8 @@ use crate::model::{ContainerName, Namespace, Pod};
 /// The number of lines: a stack trace and a shutdown may follow the error.
 const LINES: u32 = 200;
 
-/// The limit of the response. The kubelet cuts the newest lines, which matter most, so it is far above their usual size.
+/// The limit of the response. The kubelet cuts the newest lines, which matter most, so it is far
+/// above their usual size.
 const MAX_BYTES: u32 = 256 << 10;
 
 /// A kubelet that is down does not refuse the connection.
@@ -26,7 +27,8 @@ impl Cluster {
         is_previous: bool,
     ) -> Result<String, ClusterError> {
         let query = format!("previous={is_previous}&tailLines={LINES}&");
-        self.read_log(&pod.meta.namespace, &pod.meta.name, container, &query).await
+        self.read_log(&pod.meta.namespace, &pod.meta.name, container, &query)
+            .await
     }
 
     /// Reads the beginning of the log of a container.
@@ -47,13 +49,18 @@ impl Cluster {
         query: &str,
     ) -> Result<String, ClusterError> {
         let path = format!(
-            "/api/v1/namespaces/{namespace}/pods/{name}/log?container={container}&{query}limitBytes={MAX_BYTES}"
+            "/api/v1/namespaces/{namespace}/pods/{name}/log?container={container}&\
+             {query}limitBytes={MAX_BYTES}"
         );
-        let response = tokio::time::timeout(TIMEOUT, self.get_once(&path, "*/*", "get pods/log")).await;
-        let body = response.map_err(|_| ClusterError::TimedOut(format!("{TIMEOUT:?} for the log of {name}")))??;
+        let response =
+            tokio::time::timeout(TIMEOUT, self.get_once(&path, "*/*", "get pods/log")).await;
+        let body = response
+            .map_err(|_| ClusterError::TimedOut(format!("{TIMEOUT:?} for the log of {name}")))??;
         let text = String::from_utf8_lossy(&body);
         if text.starts_with(REMOVED) {
-            Err(ClusterError::NotFound(format!("the log of {name} was removed")))
+            Err(ClusterError::NotFound(format!(
+                "the log of {name} was removed"
+            )))
         } else {
             Ok(text.into_owned())
         }

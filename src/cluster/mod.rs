@@ -1,5 +1,5 @@
-//! The client of the API server: connect, list, change, run commands in containers. It knows no plan, and no other module uses the client
-//! library.
+//! The client of the API server: connect, list, change, run commands in containers. It knows no
+//! plan, and no other module uses the client library.
 #![expect(clippy::disallowed_types, reason = "this module wraps the client")]
 
 mod api;
@@ -46,7 +46,8 @@ const PROTOBUF: &str = "application/vnd.kubernetes.protobuf, application/json;q=
 const JSON: &str = "application/json";
 
 /// For names only: neither specification nor status is sent.
-const METADATA: &str = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io, application/json;q=0.5";
+const METADATA: &str =
+    "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io, application/json;q=0.5";
 
 /// The pauses before a failed read is retried; after these, it is reported.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(1)];
@@ -93,7 +94,10 @@ impl Cluster {
 
     /// Names the cluster in a question: "context prod", or else the address of its server.
     pub fn display(&self) -> String {
-        self.context.as_ref().map_or_else(|| format!("server {}", self.server), |name| format!("context {name}"))
+        self.context.as_ref().map_or_else(
+            || format!("server {}", self.server),
+            |name| format!("context {name}"),
+        )
     }
 
     /// Wraps a given client, for tests.
@@ -134,7 +138,12 @@ impl Cluster {
     }
 
     /// Reads a path, and retries after a moment if the server is busy.
-    async fn get(&self, path: &str, accept: &'static str, action: &str) -> Result<Bytes, ClusterError> {
+    async fn get(
+        &self,
+        path: &str,
+        accept: &'static str,
+        action: &str,
+    ) -> Result<Bytes, ClusterError> {
         for pause in RETRY_PAUSES {
             match self.get_once(path, accept, action).await {
                 Err(error) if error.is_transient() => tokio::time::sleep(pause).await,
@@ -144,26 +153,44 @@ impl Cluster {
         self.get_once(path, accept, action).await
     }
 
-    async fn get_once(&self, path: &str, accept: &'static str, action: &str) -> Result<Bytes, ClusterError> {
+    async fn get_once(
+        &self,
+        path: &str,
+        accept: &'static str,
+        action: &str,
+    ) -> Result<Bytes, ClusterError> {
         let mut request = Request::get(path)
             .body(Body::empty())
             .map_err(|error| ClusterError::Malformed(format!("{action}: invalid path: {error}")))?;
-        request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static(accept));
+        request
+            .headers_mut()
+            .insert(header::ACCEPT, HeaderValue::from_static(accept));
         self.send(request, action).await
     }
 
     /// Sends one request within the timeout, and counts it.
     async fn send(&self, request: Request<Body>, action: &str) -> Result<Bytes, ClusterError> {
-        let _pending = self.pending.register(format!("the server at {}", self.server));
+        let _pending = self
+            .pending
+            .register(format!("the server at {}", self.server));
         // The query may have a continue token, so the log has only the path.
-        let (method, path, started) = (request.method().clone(), request.uri().path().to_owned(), Instant::now());
+        let (method, path, started) = (
+            request.method().clone(),
+            request.uri().path().to_owned(),
+            Instant::now(),
+        );
         let exchange = async {
-            let response =
-                self.client.send(request).await.map_err(|error| ClusterError::from_client(&error, &self.server))?;
+            let response = self
+                .client
+                .send(request)
+                .await
+                .map_err(|error| ClusterError::from_client(&error, &self.server))?;
             let code = response.status();
-            let body = response.into_body().collect().await.map_err(|error| ClusterError::Unreachable {
-                server: self.server.clone(),
-                why: format!("incomplete response: {}", error::root_cause(&error)),
+            let body = response.into_body().collect().await.map_err(|error| {
+                ClusterError::Unreachable {
+                    server: self.server.clone(),
+                    why: format!("incomplete response: {}", error::root_cause(&error)),
+                }
             })?;
             Ok((code, body.to_bytes()))
         };
@@ -172,11 +199,19 @@ impl Cluster {
         tracing::debug!(%status, ms = started.elapsed().as_millis(), "{method} {path}");
         let (code, body) = response?;
         let before = self.traffic.get();
-        self.traffic.set(Traffic { requests: before.requests + 1, bytes: before.bytes + body.len() as u64 });
+        self.traffic.set(Traffic {
+            requests: before.requests + 1,
+            bytes: before.bytes + body.len() as u64,
+        });
         if code.is_success() {
             return Ok(body);
         }
-        Err(ClusterError::from_response(code, wire::read_status(&body), action, &self.server))
+        Err(ClusterError::from_response(
+            code,
+            wire::read_status(&body),
+            action,
+            &self.server,
+        ))
     }
 
     async fn with_timeout<T>(
@@ -185,9 +220,14 @@ impl Cluster {
     ) -> Result<T, ClusterError> {
         match self.timeout {
             None => exchange.await,
-            Some(timeout) => tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| {
-                Err(ClusterError::TimedOut(format!("{timeout:?} from {} (--request-timeout)", self.server)))
-            }),
+            Some(timeout) => tokio::time::timeout(timeout, exchange)
+                .await
+                .unwrap_or_else(|_| {
+                    Err(ClusterError::TimedOut(format!(
+                        "{timeout:?} from {} (--request-timeout)",
+                        self.server
+                    )))
+                }),
         }
     }
 }

@@ -26,15 +26,20 @@ impl PendingRequests {
     pub(super) fn register(&self, recipient: String) -> PendingRequest<'_> {
         let since = Instant::now();
         self.0.borrow_mut().push((since, recipient.clone()));
-        PendingRequest { requests: self, since, recipient }
+        PendingRequest {
+            requests: self,
+            since,
+            recipient,
+        }
     }
 }
 
 impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
         let mut requests = self.requests.0.borrow_mut();
-        if let Some(at) =
-            requests.iter().position(|(since, recipient)| *since == self.since && *recipient == self.recipient)
+        if let Some(at) = requests
+            .iter()
+            .position(|(since, recipient)| *since == self.since && *recipient == self.recipient)
         {
             requests.remove(at);
         }

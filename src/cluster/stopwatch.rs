@@ -8,10 +8,12 @@ use tokio::time::Instant;
 /// How often a thread records that this process runs.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A longer time without a heartbeat is a suspension: SIGSTOP, a closed laptop, a paused virtual machine.
+/// A longer time without a heartbeat is a suspension: SIGSTOP, a closed laptop, a paused virtual
+/// machine.
 const MAX_HEARTBEAT_GAP: Duration = Duration::from_secs(2);
 
-/// Measures the age of a check. The monotonic clock stops while a laptop is closed, and the wall clock can be set back, so it uses both.
+/// Measures the age of a check. The monotonic clock stops while a laptop is closed, and the wall
+/// clock can be set back, so it uses both.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stopwatch {
     monotonic: Instant,
@@ -21,14 +23,21 @@ pub(crate) struct Stopwatch {
 
 impl Stopwatch {
     pub(crate) fn start() -> Self {
-        Self { monotonic: Instant::now(), wall: wall_clock(), suspensions: heartbeat() }
+        Self {
+            monotonic: Instant::now(),
+            wall: wall_clock(),
+            suspensions: heartbeat(),
+        }
     }
 
     pub(crate) fn elapsed(self) -> Duration {
-        self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
+        self.monotonic
+            .elapsed()
+            .max(self.wall.elapsed().unwrap_or_default())
     }
 
-    /// Whether this process was suspended since the start. However short that was, it has not seen what other users did meanwhile.
+    /// Whether this process was suspended since the start. However short that was, it has not seen
+    /// what other users did meanwhile.
     pub(crate) fn was_suspended(self) -> bool {
         heartbeat() != self.suspensions
     }
@@ -39,7 +48,8 @@ fn wall_clock() -> SystemTime {
     SystemTime::now()
 }
 
-/// Records that this process runs, and returns how often it was suspended. The caller may run before the thread does, so both detect a gap.
+/// Records that this process runs, and returns how often it was suspended. The caller may run
+/// before the thread does, so both detect a gap.
 fn heartbeat() -> u64 {
     static LAST: LazyLock<Mutex<(SystemTime, u64)>> = LazyLock::new(|| {
         std::thread::spawn(|| {
@@ -53,7 +63,10 @@ fn heartbeat() -> u64 {
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     let (at, suspensions) = *last;
     // A clock that was set back may hide a gap.
-    let is_gap = at.elapsed().map_or_else(|back| back.duration() > MAX_HEARTBEAT_GAP, |gap| gap > MAX_HEARTBEAT_GAP);
+    let is_gap = at.elapsed().map_or_else(
+        |back| back.duration() > MAX_HEARTBEAT_GAP,
+        |gap| gap > MAX_HEARTBEAT_GAP,
+    );
     *last = (wall_clock(), suspensions + u64::from(is_gap));
     last.1
 }

@@ -6,7 +6,8 @@ use std::ops::Deref;
 use k8s_openapi::Metadata;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, ContainerState, Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod, PodCondition, Taint,
+    ConfigMap, ContainerState, Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod,
+    PodCondition, Taint,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -19,8 +20,8 @@ use crate::wire::parse_bytes;
 pub(crate) type Pv = Stored<PersistentVolume>;
 pub(crate) type Pvc = Stored<PersistentVolumeClaim>;
 
-/// An object in two forms. Decisions read the typed one, to which it dereferences. Methods that return `&str` return an empty one for a
-/// missing field, as the API does.
+/// An object in two forms. Decisions read the typed one, to which it dereferences. Methods that
+/// return `&str` return an empty one for a missing field, as the API does.
 #[derive(Clone, Default)]
 pub(crate) struct Stored<K> {
     typed: Box<K>,
@@ -38,10 +39,14 @@ impl<K> Deref for Stored<K> {
 impl<K: DeserializeOwned> Stored<K> {
     /// `None` if the object does not match the schema of its kind.
     pub(crate) fn decode(json: Value) -> Option<Self> {
-        Some(Self { typed: Box::new(K::deserialize(&json).ok()?), json })
+        Some(Self {
+            typed: Box::new(K::deserialize(&json).ok()?),
+            json,
+        })
     }
 
-    /// The form from which parts are copied into a patch or a new object: the typed one lacks the fields of newer Kubernetes versions.
+    /// The form from which parts are copied into a patch or a new object: the typed one lacks the
+    /// fields of newer Kubernetes versions.
     pub(crate) fn json(&self) -> &Value {
         &self.json
     }
@@ -57,15 +62,26 @@ impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
     }
 
     pub(crate) fn version(&self) -> &str {
-        self.metadata().resource_version.as_deref().unwrap_or_default()
+        self.metadata()
+            .resource_version
+            .as_deref()
+            .unwrap_or_default()
     }
 
     pub(crate) fn label(&self, key: &str) -> Option<&str> {
-        self.metadata().labels.as_ref()?.get(key).map(String::as_str)
+        self.metadata()
+            .labels
+            .as_ref()?
+            .get(key)
+            .map(String::as_str)
     }
 
     pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
-        self.metadata().annotations.as_ref()?.get(key).map(String::as_str)
+        self.metadata()
+            .annotations
+            .as_ref()?
+            .get(key)
+            .map(String::as_str)
     }
 
     pub(crate) fn is_terminating(&self) -> bool {
@@ -77,7 +93,10 @@ impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
     }
 
     pub(crate) fn owners(&self) -> &[OwnerReference] {
-        self.metadata().owner_references.as_deref().unwrap_or_default()
+        self.metadata()
+            .owner_references
+            .as_deref()
+            .unwrap_or_default()
     }
 
     pub(crate) fn is_owned_by(&self, uid: &Uid) -> bool {
@@ -87,25 +106,40 @@ impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
 
 impl Stored<StatefulSet> {
     pub(crate) fn replicas(&self) -> i32 {
-        self.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1)
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.replicas)
+            .unwrap_or(1)
     }
 
     pub(crate) fn first_ordinal(&self) -> i32 {
-        self.spec.as_ref().and_then(|spec| spec.ordinals.as_ref()?.start).unwrap_or(0)
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.ordinals.as_ref()?.start)
+            .unwrap_or(0)
     }
 
     pub(crate) fn is_on_delete(&self) -> bool {
-        self.spec.as_ref().and_then(|spec| spec.update_strategy.as_ref()?.type_.as_deref()) == Some("OnDelete")
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.update_strategy.as_ref()?.type_.as_deref())
+            == Some("OnDelete")
     }
 
     /// Whether its PVCs are deleted together with it.
     pub(crate) fn deletes_pvcs(&self) -> bool {
-        let policy = self.spec.as_ref().and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
+        let policy = self
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
         policy.and_then(|policy| policy.when_deleted.as_deref()) == Some("Delete")
     }
 
     pub(crate) fn update_revision(&self) -> &str {
-        self.status.as_ref().and_then(|status| status.update_revision.as_deref()).unwrap_or_default()
+        self.status
+            .as_ref()
+            .and_then(|status| status.update_revision.as_deref())
+            .unwrap_or_default()
     }
 
     /// The number of pods that exist.
@@ -116,7 +150,10 @@ impl Stored<StatefulSet> {
 
 impl Stored<Pod> {
     pub(crate) fn phase(&self) -> &str {
-        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+        self.status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref())
+            .unwrap_or_default()
     }
 
     /// Whether it runs and is not terminating.
@@ -130,35 +167,61 @@ impl Stored<Pod> {
     }
 
     pub(crate) fn conditions(&self) -> &[PodCondition] {
-        self.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default()
+        self.status
+            .as_ref()
+            .and_then(|status| status.conditions.as_deref())
+            .unwrap_or_default()
     }
 
     /// The scheduler's reason for not scheduling it.
     pub(crate) fn scheduling_failure(&self) -> Option<&str> {
-        self.conditions().iter().find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()
+        self.conditions()
+            .iter()
+            .find(|one| one.type_ == "PodScheduled" && one.status == "False")?
+            .message
+            .as_deref()
     }
 
     pub(crate) fn first_container_state(&self) -> Option<&ContainerState> {
-        self.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()
+        self.status
+            .as_ref()?
+            .container_statuses
+            .as_ref()?
+            .first()?
+            .state
+            .as_ref()
     }
 
     /// Why its first container has not started: `ImagePullBackOff`.
     pub(crate) fn waiting_reason(&self) -> Option<&str> {
-        self.first_container_state()?.waiting.as_ref()?.reason.as_deref()
+        self.first_container_state()?
+            .waiting
+            .as_ref()?
+            .reason
+            .as_deref()
     }
 }
 
 impl Pvc {
     pub(crate) fn phase(&self) -> &str {
-        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+        self.status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref())
+            .unwrap_or_default()
     }
 
     pub(crate) fn volume_name(&self) -> &str {
-        self.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default()
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.volume_name.as_deref())
+            .unwrap_or_default()
     }
 
     pub(crate) fn class(&self) -> &str {
-        self.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref()).unwrap_or_default()
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.storage_class_name.as_deref())
+            .unwrap_or_default()
     }
 
     pub(crate) fn requested_bytes(&self) -> Option<u64> {
@@ -168,11 +231,17 @@ impl Pvc {
 
 impl Pv {
     pub(crate) fn phase(&self) -> &str {
-        self.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+        self.status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref())
+            .unwrap_or_default()
     }
 
     pub(crate) fn reclaim_policy(&self) -> Option<&str> {
-        self.spec.as_ref()?.persistent_volume_reclaim_policy.as_deref()
+        self.spec
+            .as_ref()?
+            .persistent_volume_reclaim_policy
+            .as_deref()
     }
 
     pub(crate) fn claim_ref(&self) -> Option<&ObjectReference> {
@@ -180,7 +249,9 @@ impl Pv {
     }
 
     pub(crate) fn claim_uid(&self) -> &str {
-        self.claim_ref().and_then(|claim| claim.uid.as_deref()).unwrap_or_default()
+        self.claim_ref()
+            .and_then(|claim| claim.uid.as_deref())
+            .unwrap_or_default()
     }
 
     /// Whether it waits for a PVC of a certain name.
@@ -199,7 +270,10 @@ fn storage_bytes(resources: &BTreeMap<String, Quantity>) -> Option<u64> {
 
 impl Stored<Node> {
     pub(crate) fn is_ready(&self) -> bool {
-        let mut conditions = self.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let mut conditions = self
+            .status
+            .iter()
+            .flat_map(|status| status.conditions.iter().flatten());
         conditions.any(|one| one.type_ == "Ready" && one.status == "True")
     }
 
@@ -208,12 +282,18 @@ impl Stored<Node> {
     }
 
     pub(crate) fn taints(&self) -> &[Taint] {
-        self.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
+        self.spec
+            .as_ref()
+            .and_then(|spec| spec.taints.as_deref())
+            .unwrap_or_default()
     }
 }
 
 impl Stored<ConfigMap> {
     pub(crate) fn value(&self, key: &str) -> &str {
-        self.data.as_ref().and_then(|data| data.get(key)).map_or("", String::as_str)
+        self.data
+            .as_ref()
+            .and_then(|data| data.get(key))
+            .map_or("", String::as_str)
     }
 }

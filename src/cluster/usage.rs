@@ -39,25 +39,36 @@ struct VolumeStats {
 
 impl Cluster {
     /// Reads the usage of the PVCs that pods on a node mount.
-    pub(crate) async fn volume_usage(&self, node: &NodeName) -> Result<Vec<VolumeUsage>, ClusterError> {
+    pub(crate) async fn volume_usage(
+        &self,
+        node: &NodeName,
+    ) -> Result<Vec<VolumeUsage>, ClusterError> {
         let path = format!("/api/v1/nodes/{node}/proxy/stats/summary");
         // No retry: an unreachable kubelet rarely comes back within a second.
-        let summary = self.get_once(&path, JSON, "get nodes/proxy").await.map_err(|error| {
-            let ClusterError::Server { message, .. } = &error else { return error };
-            ClusterError::kubelet_unreachable(message, node.as_str()).unwrap_or(error)
-        })?;
+        let summary = self
+            .get_once(&path, JSON, "get nodes/proxy")
+            .await
+            .map_err(|error| {
+                let ClusterError::Server { message, .. } = &error else {
+                    return error;
+                };
+                ClusterError::kubelet_unreachable(message, node.as_str()).unwrap_or(error)
+            })?;
         // The summary has many statistics of each container, which are skipped.
-        let summary: Summary = serde_json::from_slice(&summary)
-            .map_err(|error| ClusterError::Malformed(format!("invalid summary of the kubelet on {node}: {error}")))?;
+        let summary: Summary = serde_json::from_slice(&summary).map_err(|error| {
+            ClusterError::Malformed(format!("invalid summary of the kubelet on {node}: {error}"))
+        })?;
         Ok(summary.pods.into_iter().flat_map(usage_of).collect())
     }
 }
 
-/// Converts the statistics of a pod. If the kubelet omits a number, the usage of that volume is unknown, not zero.
+/// Converts the statistics of a pod. If the kubelet omits a number, the usage of that volume is
+/// unknown, not zero.
 fn usage_of(pod: PodStats) -> Vec<VolumeUsage> {
     let PodStats { pod_ref, volume } = pod;
     let one = |stats: VolumeStats| {
-        let (claim, used_bytes, capacity_bytes) = (stats.pvc_ref?, stats.used_bytes?, stats.capacity_bytes?);
+        let (claim, used_bytes, capacity_bytes) =
+            (stats.pvc_ref?, stats.used_bytes?, stats.capacity_bytes?);
         let free = capacity_bytes.saturating_sub(used_bytes);
         Some(VolumeUsage {
             seconds_until_full: None,
@@ -66,7 +77,9 @@ fn usage_of(pod: PodStats) -> Vec<VolumeUsage> {
             claim: claim.name.into(),
             used_bytes,
             capacity_bytes,
-            reserved_bytes: stats.available_bytes.map(|available| free.saturating_sub(available)),
+            reserved_bytes: stats
+                .available_bytes
+                .map(|available| free.saturating_sub(available)),
             used_inodes: stats.inodes_used,
             inodes: stats.inodes,
             at: stats.time,
@@ -84,8 +97,14 @@ mod tests {
     #[test]
     fn blocks_that_are_reserved_for_root_are_not_usable() {
         for (available, usable) in [(Some(0), 95), (Some(5), 100), (None, 100)] {
-            let volume = json!({"pvcRef": {}, "usedBytes": 95, "capacityBytes": 100, "availableBytes": available});
-            let pod = serde_json::from_value(json!({"volume": [volume]})).expect("valid statistics");
+            let volume = json!({
+                "pvcRef": {},
+                "usedBytes": 95,
+                "capacityBytes": 100,
+                "availableBytes": available,
+            });
+            let pod =
+                serde_json::from_value(json!({"volume": [volume]})).expect("valid statistics");
             assert_eq!(usage_of(pod)[0].usable_bytes(), usable);
         }
     }

@@ -34,7 +34,8 @@ pub enum Diagnostics {
 /// Adds the diagnostics of the selected StatefulSets.
 ///
 /// # Errors
-/// If the API server fails. Objects that are forbidden, and logs that cannot be read for any reason, become gaps.
+/// If the API server fails. Objects that are forbidden, and logs that cannot be read for any
+/// reason, become gaps.
 pub async fn read_diagnostics(
     cluster: &Cluster,
     scope: &Scope,
@@ -44,19 +45,37 @@ pub async fn read_diagnostics(
     collected: &mut Collected,
 ) -> Result<(), ClusterError> {
     let snapshot = &collected.snapshot;
-    let scales_a_set = |one: &Autoscaler| snapshot.workloads.iter().any(|set| set.meta.name == one.target_name);
+    let scales_a_set = |one: &Autoscaler| {
+        snapshot
+            .workloads
+            .iter()
+            .any(|set| set.meta.name == one.target_name)
+    };
     if snapshot.autoscalers.iter().any(scales_a_set) {
         let fields = Some("involvedObject.kind=HorizontalPodAutoscaler,reason=SuccessfulRescale");
-        let events = read::<wire::Event>(cluster, scope, Filter { labels: None, fields }, keep).await;
+        let events = read::<wire::Event>(
+            cluster,
+            scope,
+            Filter {
+                labels: None,
+                fields,
+            },
+            keep,
+        )
+        .await;
         collected.merge_or_record_gap(Resource::Events, events)?;
     }
     let witnesses = witnesses(&collected.snapshot, criteria);
     if witnesses.is_empty() {
         return Ok(());
     }
-    // An empty list is not "none": the gaps of skipped lists are removed only for those that are read now.
+    // An empty list is not "none": the gaps of skipped lists are removed only for those that are
+    // read now.
     let unskip = |collected: &mut Collected, resources: &[Resource]| {
-        collected.snapshot.gaps.retain(|gap| gap.attempted || !resources.contains(&gap.resource));
+        collected
+            .snapshot
+            .gaps
+            .retain(|gap| gap.attempted || !resources.contains(&gap.resource));
     };
     unskip(collected, &[Resource::Attachments, Resource::CsiNodes]);
     read_attachments(cluster, keep, collected).await?;
@@ -67,7 +86,10 @@ pub async fn read_diagnostics(
     let policies = read::<wire::NetworkPolicy>(cluster, scope, Filter::default(), keep).await;
     collected.merge_or_record_gap(Resource::NetworkPolicies, policies)?;
     if diagnostics == Diagnostics::WithOutput {
-        let warnings = Filter { labels: None, fields: Some("involvedObject.kind=Pod,type=Warning") };
+        let warnings = Filter {
+            labels: None,
+            fields: Some("involvedObject.kind=Pod,type=Warning"),
+        };
         let events = read::<wire::Event>(cluster, scope, warnings, keep).await;
         unskip(collected, &[Resource::Events]);
         collected.merge_or_record_gap(Resource::Events, events)?;
@@ -80,21 +102,38 @@ pub async fn read_diagnostics(
 /// The output of a container, followed by the log file of its server.
 async fn read_log(
     cluster: &Cluster,
-    Witness { pod, container, is_previous, file }: &Witness,
+    Witness {
+        pod,
+        container,
+        is_previous,
+        file,
+    }: &Witness,
 ) -> Result<ContainerLog, ClusterError> {
     let mut text = cluster.log_tail(pod, container, *is_previous).await?;
     // If a command fails in this container, its probe has reported that.
     if let Some(file) = file
-        && let Ok(Answer::Ended { exit_code: 0, stdout, .. }) =
-            cluster.probe(&pod.meta.namespace, &pod.name(), file, FILE_TIMEOUT).await
+        && let Ok(Answer::Ended {
+            exit_code: 0,
+            stdout,
+            ..
+        }) = cluster
+            .probe(&pod.meta.namespace, &pod.name(), file, FILE_TIMEOUT)
+            .await
     {
         text.extend(["\n", &stdout]);
     }
-    Ok(ContainerLog { pod_uid: pod.meta.uid.clone(), container: container.clone(), text })
+    Ok(ContainerLog {
+        pod_uid: pod.meta.uid.clone(),
+        container: container.clone(),
+        text,
+    })
 }
 
 async fn read_logs(cluster: &Cluster, witnesses: &[Vec<Witness>], collected: &mut Collected) {
-    let witnesses = witnesses.iter().flat_map(|members| members.iter().take(MAX_LOGS_EACH)).take(MAX_LOGS);
+    let witnesses = witnesses
+        .iter()
+        .flat_map(|members| members.iter().take(MAX_LOGS_EACH))
+        .take(MAX_LOGS);
     let logs = stream::iter(witnesses).map(|witness| read_log(cluster, witness));
     for log in logs.buffered(MAX_CONCURRENT_LOGS).collect::<Vec<_>>().await {
         match log {

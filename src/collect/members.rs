@@ -1,4 +1,5 @@
-//! Queries that can be slow: volume usage from kubelets, and roles, lag and sessions from the databases.
+//! Queries that can be slow: volume usage from kubelets, and roles, lag and sessions from the
+//! databases.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -12,11 +13,12 @@ use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engines;
 use crate::model::{
-    Answer, ContainerName, Gap, NodeName, Obstacle, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload,
-    parse_ordinal,
+    Answer, ContainerName, Gap, NodeName, Obstacle, Pod, Probe, ProbeOutput, Resource, Snapshot,
+    Uid, Workload, parse_ordinal,
 };
 
-/// How many databases are queried concurrently. Each query holds a connection of the API server and of a kubelet.
+/// How many databases are queried concurrently. Each query holds a connection of the API server and
+/// of a kubelet.
 const MAX_CONCURRENT_PROBES: usize = 16;
 
 /// How many kubelets are queried concurrently.
@@ -25,7 +27,8 @@ const MAX_CONCURRENT_KUBELETS: usize = 16;
 /// The timeout of a kubelet for the usage of its volumes.
 const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After this many timeouts without any response, the remaining queries are skipped: there may be hundreds of them.
+/// After this many timeouts without any response, the remaining queries are skipped: there may be
+/// hundreds of them.
 const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
 /// The memory for the answers of all members.
@@ -34,7 +37,8 @@ const MAX_KEPT_BYTES: usize = 256 << 20;
 /// Answers up to this size are always kept.
 const SMALL_ANSWER_BYTES: usize = 64 << 10;
 
-/// The timeouts of a group of similar queries: one for each, and one for the group while nothing responds.
+/// The timeouts of a group of similar queries: one for each, and one for the group while nothing
+/// responds.
 struct SharedTimeout {
     timeout: Duration,
     /// The time of the last response, including errors.
@@ -43,14 +47,19 @@ struct SharedTimeout {
 
 impl SharedTimeout {
     fn new(timeout: Duration) -> Self {
-        Self { timeout, last_answer: Cell::new(Instant::now()) }
+        Self {
+            timeout,
+            last_answer: Cell::new(Instant::now()),
+        }
     }
 
     /// Waits for one response; `Err` is the reason why the query was skipped.
     async fn wait<T>(&self, answer: impl Future<Output = T>) -> Result<T, String> {
         let group_timeout = self.timeout * MAX_CONSECUTIVE_TIMEOUTS;
         if self.last_answer.get().elapsed() >= group_timeout {
-            return Err(format!("not queried: no response to other queries for {group_timeout:?}"));
+            return Err(format!(
+                "not queried: no response to other queries for {group_timeout:?}"
+            ));
         }
         let requested = Instant::now();
         let answer = answer.await;
@@ -61,23 +70,41 @@ impl SharedTimeout {
     }
 }
 
-/// Queries kubelets for volume usage, and databases for roles, lag and sessions. A query that fails never fails the whole: it becomes a
-/// gap or a failed answer.
+/// Queries kubelets for volume usage, and databases for roles, lag and sessions. A query that fails
+/// never fails the whole: it becomes a gap or a failed answer.
 ///
-/// The StatefulSets of pods that the answers name as members are added to the selection, and queried too.
+/// The StatefulSets of pods that the answers name as members are added to the selection, and
+/// queried too.
 pub async fn probe_members(
     cluster: &Cluster,
     request: &ReadRequest,
     collected: &mut Collected,
     progress: &dyn Fn(&str),
 ) {
-    let Collected { snapshot, unselected, .. } = collected;
-    let selected: BTreeSet<Uid> = snapshot.workloads.iter().map(|set| set.meta.uid.clone()).collect();
+    let Collected {
+        snapshot,
+        unselected,
+        ..
+    } = collected;
+    let selected: BTreeSet<Uid> = snapshot
+        .workloads
+        .iter()
+        .map(|set| set.meta.uid.clone())
+        .collect();
     probe_selected(cluster, request, snapshot, progress).await;
     snapshot.workloads.append(unselected);
-    group_by_links(snapshot, &Criteria { max_lag_bytes: 0, engine: request.engine.clone() });
+    group_by_links(
+        snapshot,
+        &Criteria {
+            max_lag_bytes: 0,
+            engine: request.engine.clone(),
+        },
+    );
     *unselected = snapshot.select(|set| selected.contains(&set.meta.uid));
-    let queried: Vec<Workload> = snapshot.workloads.extract_if(.., |set| selected.contains(&set.meta.uid)).collect();
+    let queried: Vec<Workload> = snapshot
+        .workloads
+        .extract_if(.., |set| selected.contains(&set.meta.uid))
+        .collect();
     if !snapshot.workloads.is_empty() {
         probe_selected(cluster, request, snapshot, progress).await;
     }
@@ -85,18 +112,32 @@ pub async fn probe_members(
     snapshot.sort();
 }
 
-async fn probe_selected(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
+async fn probe_selected(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    snapshot: &mut Snapshot,
+    progress: &dyn Fn(&str),
+) {
     let mut queries = pending_probes(snapshot, request);
     queries.extend(super::poolers::pending_probes(snapshot, request));
-    let nodes: BTreeSet<NodeName> = members(snapshot).filter_map(|(_, pod)| pod.node.clone()).collect();
+    let nodes: BTreeSet<NodeName> = members(snapshot)
+        .filter_map(|(_, pod)| pod.node.clone())
+        .collect();
     progress(&format!("querying {}", describe_targets(&queries, &nodes)));
-    let (usage, probes) = tokio::join!(read_usage(cluster, request, nodes), run_probes(cluster, request, queries));
+    let (usage, probes) = tokio::join!(
+        read_usage(cluster, request, nodes),
+        run_probes(cluster, request, queries)
+    );
     snapshot.merge(usage);
     snapshot.merge(probes);
 }
 
 /// Reads the volume usage from the kubelets of the members' nodes.
-async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<NodeName>) -> Snapshot {
+async fn read_usage(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    nodes: BTreeSet<NodeName>,
+) -> Snapshot {
     let mut snapshot = Snapshot::default();
     if !request.usage {
         snapshot.record_gap(skipped_gap(Resource::Usage, "not queried"));
@@ -106,8 +147,15 @@ async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<No
     let answers: Vec<_> = stream::iter(nodes)
         .map(async |node| {
             let fetch = tokio::time::timeout(KUBELET_TIMEOUT, cluster.volume_usage(&node));
-            let timed_out = |_| ClusterError::TimedOut(format!("{KUBELET_TIMEOUT:?} from the kubelet of {node}"));
-            shared_timeout.wait(fetch).await?.map_err(timed_out).flatten().map_err(|error| error.to_string())
+            let timed_out = |_| {
+                ClusterError::TimedOut(format!("{KUBELET_TIMEOUT:?} from the kubelet of {node}"))
+            };
+            shared_timeout
+                .wait(fetch)
+                .await?
+                .map_err(timed_out)
+                .flatten()
+                .map_err(|error| error.to_string())
         })
         .buffer_unordered(MAX_CONCURRENT_KUBELETS)
         .collect()
@@ -115,7 +163,11 @@ async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<No
     let mut errors = BTreeSet::new();
     for answer in answers {
         match answer {
-            Ok(usage) => snapshot.usage.extend(usage.into_iter().filter(|one| request.scope.covers(&one.namespace))),
+            Ok(usage) => snapshot.usage.extend(
+                usage
+                    .into_iter()
+                    .filter(|one| request.scope.covers(&one.namespace)),
+            ),
             Err(error) => {
                 errors.insert(error);
             }
@@ -123,15 +175,26 @@ async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<No
     }
     if !errors.is_empty() {
         let why = errors.into_iter().collect::<Vec<_>>().join("; ");
-        snapshot.record_gap(Gap { resource: Resource::Usage, why, attempted: true });
+        snapshot.record_gap(Gap {
+            resource: Resource::Usage,
+            why,
+            attempted: true,
+        });
     }
     snapshot
 }
 
 /// The pods of the selected StatefulSets, each with its StatefulSet.
 pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &Pod)> {
-    let sets: std::collections::BTreeMap<_, _> = snapshot.workloads.iter().map(|set| (&set.meta.uid, set)).collect();
-    snapshot.pods.iter().filter_map(move |pod| Some((*sets.get(&pod.meta.controller()?.uid)?, pod)))
+    let sets: std::collections::BTreeMap<_, _> = snapshot
+        .workloads
+        .iter()
+        .map(|set| (&set.meta.uid, set))
+        .collect();
+    snapshot
+        .pods
+        .iter()
+        .filter_map(move |pod| Some((*sets.get(&pod.meta.controller()?.uid)?, pod)))
 }
 
 /// A query to be sent.
@@ -141,11 +204,19 @@ pub(super) struct PendingProbe {
 }
 
 /// Queries only the databases of the selected StatefulSets.
-pub(super) async fn probe_databases(cluster: &Cluster, request: &ReadRequest, snapshot: &Snapshot) -> Snapshot {
+pub(super) async fn probe_databases(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    snapshot: &Snapshot,
+) -> Snapshot {
     run_probes(cluster, request, pending_probes(snapshot, request)).await
 }
 
-async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<PendingProbe>) -> Snapshot {
+async fn run_probes(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    queries: Vec<PendingProbe>,
+) -> Snapshot {
     let mut snapshot = Snapshot::default();
     let timeout = match &request.probe {
         Probing::Within(timeout) | Probing::Repeatedly(timeout) => *timeout,
@@ -160,12 +231,19 @@ async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<Pendi
         .map(async |query| {
             let PendingProbe { pod, probe } = &query;
             let answer = if let Probing::Repeatedly(_) = request.probe {
-                shared_timeout.wait(cluster.exec_repeatedly(pod, probe, timeout)).await
+                shared_timeout
+                    .wait(cluster.exec_repeatedly(pod, probe, timeout))
+                    .await
             } else {
-                shared_timeout.wait(cluster.probe(&pod.meta.namespace, &pod.name(), probe, timeout)).await
+                shared_timeout
+                    .wait(cluster.probe(&pod.meta.namespace, &pod.name(), probe, timeout))
+                    .await
             };
             let answer = answer.unwrap_or_else(|why| Ok(Answer::Failed(why)));
-            output(&query, answer.map(|answer| within_budget(answer, &kept_bytes)))
+            output(
+                &query,
+                answer.map(|answer| within_budget(answer, &kept_bytes)),
+            )
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
@@ -173,13 +251,18 @@ async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<Pendi
     snapshot
 }
 
-/// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so that the pods of one user cannot hide
-/// the state of all others.
+/// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so
+/// that the pods of one user cannot hide the state of all others.
 fn within_budget(answer: Answer, kept_bytes: &Cell<usize>) -> Answer {
-    let Answer::Ended { stdout, stderr, .. } = &answer else { return answer };
+    let Answer::Ended { stdout, stderr, .. } = &answer else {
+        return answer;
+    };
     let bytes = stdout.len() + stderr.len();
     if bytes > SMALL_ANSWER_BYTES && kept_bytes.get() + bytes > MAX_KEPT_BYTES {
-        return Answer::Failed(format!("the output of all members is larger than {} MiB", MAX_KEPT_BYTES >> 20));
+        return Answer::Failed(format!(
+            "the output of all members is larger than {} MiB",
+            MAX_KEPT_BYTES >> 20
+        ));
     }
     kept_bytes.set(kept_bytes.get() + bytes);
     answer
@@ -189,7 +272,10 @@ fn within_budget(answer: Answer, kept_bytes: &Cell<usize>) -> Answer {
 const MAX_LISTED_NAMES: usize = 4;
 
 fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> String {
-    let mut pods: Vec<&str> = queries.iter().map(|query| query.pod.meta.name.as_str()).collect();
+    let mut pods: Vec<&str> = queries
+        .iter()
+        .map(|query| query.pod.meta.name.as_str())
+        .collect();
     pods.dedup();
     match pods.as_slice() {
         [] => format!("the kubelets of {} nodes", nodes.len()),
@@ -199,7 +285,8 @@ fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> Str
 }
 
 fn output(query: &PendingProbe, answer: Result<Answer, Obstacle>) -> ProbeOutput {
-    let answer = answer.and_then(|answer| Obstacle::of(&answer, &query.probe.container).map_or(Ok(answer), Err));
+    let answer = answer
+        .and_then(|answer| Obstacle::of(&answer, &query.probe.container).map_or(Ok(answer), Err));
     ProbeOutput {
         namespace: query.pod.meta.namespace.clone(),
         pod: query.pod.name(),
@@ -220,14 +307,22 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
         let (engine, _) = engines::recognise(set, request.engine.as_deref());
         let running = |container: &ContainerName| pod.runs(container);
         let requested = request.container.as_deref();
-        let Some(container) = engines::container(engine, set, pod, requested).filter(running) else {
+        let Some(container) = engines::container(engine, set, pod, requested).filter(running)
+        else {
             continue;
         };
         queries.extend(
-            engine.probes(set, pod, &container).into_iter().map(|probe| PendingProbe { pod: pod.clone(), probe }),
+            engine
+                .probes(set, pod, &container)
+                .into_iter()
+                .map(|probe| PendingProbe {
+                    pod: pod.clone(),
+                    probe,
+                }),
         );
     }
-    // Lower ordinals first: if all members of one system hang, the others are still queried in time.
+    // Lower ordinals first: if all members of one system hang, the others are still queried in
+    // time.
     queries.sort_by_key(|query| ordinal(&query.pod));
     queries
 }
@@ -243,9 +338,16 @@ mod tests {
 
     #[test]
     fn only_small_answers_are_kept_once_the_memory_is_used_up() {
-        let answer = |bytes| Answer::Ended { exit_code: 0, stdout: "x".repeat(bytes), stderr: String::new() };
+        let answer = |bytes| Answer::Ended {
+            exit_code: 0,
+            stdout: "x".repeat(bytes),
+            stderr: String::new(),
+        };
         let kept_bytes = Cell::new(MAX_KEPT_BYTES - (1 << 20));
         let is_kept = |bytes| within_budget(answer(bytes), &kept_bytes) == answer(bytes);
-        assert_eq!([1 << 20, 1 << 20, 1 << 10].map(is_kept), [true, false, true]);
+        assert_eq!(
+            [1 << 20, 1 << 20, 1 << 10].map(is_kept),
+            [true, false, true]
+        );
     }
 }

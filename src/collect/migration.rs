@@ -25,7 +25,8 @@ pub(super) async fn read_attachments(
     collected.merge_or_record_gap(Resource::CsiNodes, nodes)
 }
 
-/// For nodes that are not ready and have pods of the StatefulSets, reads the last heartbeat and all pods.
+/// For nodes that are not ready and have pods of the StatefulSets, reads the last heartbeat and all
+/// pods.
 pub(super) async fn read_unreachable_nodes(
     cluster: &Cluster,
     keep: Keep,
@@ -33,10 +34,29 @@ pub(super) async fn read_unreachable_nodes(
 ) -> Result<(), ClusterError> {
     let leases = Scope::One(Namespace(NODE_LEASES.to_owned()));
     for node in unreachable_nodes(&collected.snapshot) {
-        let (lease, pods) = (format!("metadata.name={node}"), format!("spec.nodeName={node}"));
+        let (lease, pods) = (
+            format!("metadata.name={node}"),
+            format!("spec.nodeName={node}"),
+        );
         let (lease, pods) = tokio::join!(
-            read::<wire::NodeLease>(cluster, &leases, Filter { labels: None, fields: Some(&lease) }, keep),
-            read::<wire::StrandedPod>(cluster, &Scope::All, Filter { labels: None, fields: Some(&pods) }, keep),
+            read::<wire::NodeLease>(
+                cluster,
+                &leases,
+                Filter {
+                    labels: None,
+                    fields: Some(&lease)
+                },
+                keep
+            ),
+            read::<wire::StrandedPod>(
+                cluster,
+                &Scope::All,
+                Filter {
+                    labels: None,
+                    fields: Some(&pods)
+                },
+                keep
+            ),
         );
         collected.merge_or_record_gap(Resource::Heartbeats, lease)?;
         collected.merge_or_record_gap(Resource::StrandedPods, pods)?;
@@ -46,11 +66,23 @@ pub(super) async fn read_unreachable_nodes(
 
 /// The nodes that are not ready and have pods of the StatefulSets.
 fn unreachable_nodes(snapshot: &Snapshot) -> BTreeSet<NodeName> {
-    let down = snapshot.nodes.iter().filter(|node| !node.is_ready()).map(Node::name);
+    let down = snapshot
+        .nodes
+        .iter()
+        .filter(|node| !node.is_ready())
+        .map(Node::name);
     let own = |pod: &&Pod| {
         let set = pod.meta.controller().map(|owner| &owner.uid);
-        snapshot.workloads.iter().any(|one| Some(&one.meta.uid) == set)
+        snapshot
+            .workloads
+            .iter()
+            .any(|one| Some(&one.meta.uid) == set)
     };
-    let hosting: BTreeSet<&NodeName> = snapshot.pods.iter().filter(own).filter_map(|pod| pod.node.as_ref()).collect();
+    let hosting: BTreeSet<&NodeName> = snapshot
+        .pods
+        .iter()
+        .filter(own)
+        .filter_map(|pod| pod.node.as_ref())
+        .collect();
     down.filter(|name| hosting.contains(name)).collect()
 }

@@ -1,4 +1,5 @@
-//! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the databases. Unreadable resources become gaps.
+//! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the
+//! databases. Unreadable resources become gaps.
 
 mod data_loss;
 mod diagnostics;
@@ -19,16 +20,22 @@ use members::probe_databases;
 pub use members::probe_members;
 use migration::{read_attachments, read_unreachable_nodes};
 
-use crate::analyze::{PODS_ONLY_OPERATORS, group_all, group_by_objects, members_on, pods_only_operator_hints};
+use crate::analyze::{
+    PODS_ONLY_OPERATORS, group_all, group_by_objects, members_on, pods_only_operator_hints,
+};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload, WorkloadName};
+use crate::model::{
+    Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload,
+    WorkloadName,
+};
 use crate::plan::RequiredReads;
 use crate::wire::{self, Object};
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
-/// How many missing pods are searched by name. The first ones are enough: with `OrderedReady` the others wait for them.
+/// How many missing pods are searched by name. The first ones are enough: with `OrderedReady` the
+/// others wait for them.
 const MISSING_POD_LOOKUPS: usize = 8;
 
 /// Selects the objects and probes of a snapshot.
@@ -90,7 +97,8 @@ pub enum Probing {
 pub struct Collected {
     /// The objects that were read.
     pub snapshot: Snapshot,
-    /// The StatefulSets that are not selected. The answers of the members may show that some belong to their database.
+    /// The StatefulSets that are not selected. The answers of the members may show that some belong
+    /// to their database.
     unselected: Vec<Workload>,
     /// The objects as JSON, without secrets; only with [`Keep::Objects`].
     pub(crate) objects: Vec<Value>,
@@ -105,10 +113,12 @@ pub enum Keep {
     Objects,
 }
 
-/// Reads the selected objects, all kinds concurrently. `progress` receives the text of the progress line.
+/// Reads the selected objects, all kinds concurrently. `progress` receives the text of the progress
+/// line.
 ///
 /// # Errors
-/// If StatefulSets cannot be read, or a selected one does not exist. Anything else that is refused becomes a gap.
+/// If StatefulSets cannot be read, or a selected one does not exist. Anything else that is refused
+/// becomes a gap.
 pub async fn read_cluster(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -122,16 +132,27 @@ pub async fn read_cluster(
     collected.snapshot.sort();
     group_by_objects(&mut collected.snapshot);
     if let Some(labels) = &request.labels {
-        let filter = Filter { labels: Some(labels), fields: None };
-        let matching = read::<wire::StatefulSet>(cluster, &request.scope, filter, Keep::Nothing).await?.snapshot;
+        let filter = Filter {
+            labels: Some(labels),
+            fields: None,
+        };
+        let matching = read::<wire::StatefulSet>(cluster, &request.scope, filter, Keep::Nothing)
+            .await?
+            .snapshot;
         let matching: HashSet<_> = matching.workloads.iter().map(|set| &set.meta.uid).collect();
-        collected.unselected = collected.snapshot.select(|set| matching.contains(&set.meta.uid));
+        collected.unselected = collected
+            .snapshot
+            .select(|set| matching.contains(&set.meta.uid));
     }
     if lacks_requested_sets(&collected.snapshot, request) {
         read_operator_pods(cluster, request, keep, &mut collected).await?;
     }
     if !request.hooks {
-        collected.snapshot.workloads.iter_mut().for_each(crate::engines::remove_probe_hooks);
+        collected
+            .snapshot
+            .workloads
+            .iter_mut()
+            .for_each(crate::engines::remove_probe_hooks);
     }
     retain_requested(&mut collected, request)?;
     if let Some(node) = &request.node {
@@ -146,13 +167,21 @@ pub async fn read_cluster(
         read_events(cluster, request, keep, &mut collected).await?;
         read_pods_in_place_of_missing(cluster, keep, &mut collected).await?;
     } else {
-        collected.snapshot.record_gap(skipped_gap(Resource::Events, "not read: no pod or PVC is missing"));
+        collected.snapshot.record_gap(skipped_gap(
+            Resource::Events,
+            "not read: no pod or PVC is missing",
+        ));
     }
     if request.attachments {
         read_attachments(cluster, keep, &mut collected).await?;
         read_unreachable_nodes(cluster, keep, &mut collected).await?;
     } else {
-        let migration_only = [Resource::Attachments, Resource::CsiNodes, Resource::Heartbeats, Resource::StrandedPods];
+        let migration_only = [
+            Resource::Attachments,
+            Resource::CsiNodes,
+            Resource::Heartbeats,
+            Resource::StrandedPods,
+        ];
         let gap = |resource| skipped_gap(resource, "not read: only needed for a migration");
         for resource in migration_only {
             collected.snapshot.record_gap(gap(resource));
@@ -162,75 +191,114 @@ pub async fn read_cluster(
     Ok(collected)
 }
 
-/// Reads the StatefulSets of one database and only the objects that a waiting step needs, because it reads them again and again.
+/// Reads the StatefulSets of one database and only the objects that a waiting step needs, because
+/// it reads them again and again.
 ///
 /// # Errors
-/// If it cannot be read completely. A StatefulSet that does not exist is not an error: the snapshot has none.
+/// If it cannot be read completely. A StatefulSet that does not exist is not an error: the snapshot
+/// has none.
 pub async fn read_part(
     cluster: &Cluster,
     request: &ReadRequest,
     reads: RequiredReads,
     now: jiff::Timestamp,
 ) -> Result<Snapshot, ClusterError> {
-    let only_name = if let [name] = &request.names[..] { Some(format!("metadata.name={name}")) } else { None };
-    let by_name = Filter { labels: None, fields: only_name.as_deref() };
-    let mut snapshot = read::<wire::StatefulSet>(cluster, &request.scope, by_name, Keep::Nothing).await?.snapshot;
+    let only_name = if let [name] = &request.names[..] {
+        Some(format!("metadata.name={name}"))
+    } else {
+        None
+    };
+    let by_name = Filter {
+        labels: None,
+        fields: only_name.as_deref(),
+    };
+    let mut snapshot = read::<wire::StatefulSet>(cluster, &request.scope, by_name, Keep::Nothing)
+        .await?
+        .snapshot;
     snapshot.taken_at = now;
     require_all_sets(&snapshot)?;
-    snapshot.workloads.retain(|set| request.names.contains(&set.name()));
+    snapshot
+        .workloads
+        .retain(|set| request.names.contains(&set.name()));
     let labels = match &snapshot.workloads[..] {
         [] => return Ok(snapshot),
-        [set] => set.selector.labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(","),
+        [set] => set
+            .selector
+            .labels
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect::<Vec<_>>()
+            .join(","),
         _ => POD_LABEL.to_owned(),
     };
     if reads.pods || reads.members {
-        let own = Filter { labels: Some(&labels), fields: None };
+        let own = Filter {
+            labels: Some(&labels),
+            fields: None,
+        };
         let pods = read::<wire::Pod>(cluster, &request.scope, own, Keep::Nothing).await?;
         snapshot.merge(pods.snapshot);
     }
     if reads.helper_pods {
-        let filter = Filter { labels: Some(HELPER_LABEL), fields: None };
+        let filter = Filter {
+            labels: Some(HELPER_LABEL),
+            fields: None,
+        };
         let pods = read::<wire::Pod>(cluster, &request.scope, filter, Keep::Nothing).await?;
         snapshot.merge(pods.snapshot);
     }
     if reads.every_node {
-        let nodes = read::<wire::Node>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
+        let nodes =
+            read::<wire::Node>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(nodes.snapshot);
     } else if reads.nodes {
         read_nodes_of_overdue(cluster, &mut snapshot).await?;
     }
     if reads.claims {
-        let claims = read::<wire::Claim>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
+        let claims =
+            read::<wire::Claim>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(claims.snapshot);
     }
     if reads.volumes {
-        let volumes = read::<wire::Volume>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
+        let volumes =
+            read::<wire::Volume>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(volumes.snapshot);
     }
     if reads.attachments {
         let attachments =
-            read::<wire::VolumeAttachment>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
+            read::<wire::VolumeAttachment>(cluster, &Scope::All, Filter::default(), Keep::Nothing)
+                .await?;
         snapshot.merge(attachments.snapshot);
     }
     if reads.services {
-        let services = read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
+        let services =
+            read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing)
+                .await?;
         snapshot.merge(services.snapshot);
     }
     if reads.endpoints {
-        let slices = read::<wire::EndpointSlice>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
+        let slices =
+            read::<wire::EndpointSlice>(cluster, &request.scope, Filter::default(), Keep::Nothing)
+                .await?;
         snapshot.merge(slices.snapshot);
     }
     if reads.members {
-        // Members may address each other by Services. Read beside the probes, they do not prolong a pause of writes.
+        // Members may address each other by Services. Read beside the probes, they do not prolong a
+        // pause of writes.
         let services = async {
             if reads.services {
                 Ok(Collected::default())
             } else {
-                read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing).await
+                read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing)
+                    .await
             }
         };
-        let (probes, services) = tokio::join!(probe_databases(cluster, request, &snapshot), services);
-        let mut collected = Collected { snapshot, ..Collected::default() };
+        let (probes, services) =
+            tokio::join!(probe_databases(cluster, request, &snapshot), services);
+        let mut collected = Collected {
+            snapshot,
+            ..Collected::default()
+        };
         collected.merge_or_record_gap(Resource::Services, services)?;
         snapshot = collected.snapshot;
         snapshot.merge(probes);
@@ -245,7 +313,9 @@ pub async fn read_part(
 /// # Errors
 /// If they cannot be read completely.
 pub async fn read_statefulsets(cluster: &Cluster, scope: &Scope) -> Result<Snapshot, ClusterError> {
-    let mut snapshot = read::<wire::StatefulSet>(cluster, scope, Filter::default(), Keep::Nothing).await?.snapshot;
+    let mut snapshot = read::<wire::StatefulSet>(cluster, scope, Filter::default(), Keep::Nothing)
+        .await?
+        .snapshot;
     snapshot.sort();
     group_by_objects(&mut snapshot);
     require_all_sets(&snapshot).map(|()| snapshot)
@@ -257,24 +327,50 @@ fn require_all_sets(snapshot: &Snapshot) -> Result<(), ClusterError> {
     gap.map_or(Ok(()), |gap| Err(ClusterError::Malformed(gap.to_string())))
 }
 
-/// Reads the nodes of pods whose grace period has expired, one by one: these are few, and a cluster may have many nodes.
-async fn read_nodes_of_overdue(cluster: &Cluster, snapshot: &mut Snapshot) -> Result<(), ClusterError> {
-    let overdue = |pod: &&Pod| pod.meta.deleting.is_some_and(|until| until < snapshot.taken_at);
-    let nodes: BTreeSet<NodeName> = snapshot.pods.iter().filter(overdue).filter_map(|pod| pod.node.clone()).collect();
+/// Reads the nodes of pods whose grace period has expired, one by one: these are few, and a cluster
+/// may have many nodes.
+async fn read_nodes_of_overdue(
+    cluster: &Cluster,
+    snapshot: &mut Snapshot,
+) -> Result<(), ClusterError> {
+    let overdue = |pod: &&Pod| {
+        pod.meta
+            .deleting
+            .is_some_and(|until| until < snapshot.taken_at)
+    };
+    let nodes: BTreeSet<NodeName> = snapshot
+        .pods
+        .iter()
+        .filter(overdue)
+        .filter_map(|pod| pod.node.clone())
+        .collect();
     for node in nodes {
         let named = format!("metadata.name={node}");
-        let filter = Filter { labels: None, fields: Some(&named) };
+        let filter = Filter {
+            labels: None,
+            fields: Some(&named),
+        };
         let found = read::<wire::Node>(cluster, &Scope::All, filter, Keep::Nothing).await;
-        let mut collected = Collected { snapshot: std::mem::take(snapshot), ..Collected::default() };
+        let mut collected = Collected {
+            snapshot: std::mem::take(snapshot),
+            ..Collected::default()
+        };
         collected.merge_or_record_gap(Resource::Nodes, found)?;
         *snapshot = collected.snapshot;
     }
     Ok(())
 }
 
-async fn read_objects(cluster: &Cluster, request: &ReadRequest, keep: Keep) -> Result<Collected, ClusterError> {
+async fn read_objects(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    keep: Keep,
+) -> Result<Collected, ClusterError> {
     let scope = &request.scope;
-    let pods = Filter { labels: Some(POD_LABEL), fields: None };
+    let pods = Filter {
+        labels: Some(POD_LABEL),
+        fields: None,
+    };
     let all = Filter::default();
     let (sets, pods, claims, volumes, classes, nodes, pdbs, autoscalers, services, endpoints) = tokio::join!(
         read::<wire::StatefulSet>(cluster, scope, all, keep),
@@ -311,7 +407,8 @@ impl Collected {
         self.objects.extend(part.objects);
     }
 
-    /// Adds a part. A kind that is forbidden or not supported becomes a gap; any other error is returned.
+    /// Adds a part. A kind that is forbidden or not supported becomes a gap; any other error is
+    /// returned.
     fn merge_or_record_gap(
         &mut self,
         resource: Resource,
@@ -320,9 +417,15 @@ impl Collected {
         match part {
             Ok(part) => self.take(part),
             Err(
-                error @ (ClusterError::Forbidden { .. } | ClusterError::NotFound(_) | ClusterError::NotServed { .. }),
+                error @ (ClusterError::Forbidden { .. }
+                | ClusterError::NotFound(_)
+                | ClusterError::NotServed { .. }),
             ) => {
-                self.snapshot.record_gap(Gap { resource, why: error.to_string(), attempted: true });
+                self.snapshot.record_gap(Gap {
+                    resource,
+                    why: error.to_string(),
+                    attempted: true,
+                });
             }
             Err(error) => return Err(error),
         }
@@ -338,12 +441,16 @@ async fn read<T: Object>(
 ) -> Result<Collected, ClusterError> {
     let mut collected = Collected::default();
     if keep == Keep::Nothing {
-        cluster.list::<T>(scope, filter, &mut collected.snapshot).await?;
+        cluster
+            .list::<T>(scope, filter, &mut collected.snapshot)
+            .await?;
         return Ok(collected);
     }
     let mut continue_token = None;
     loop {
-        let page = cluster.list_values::<T::Api>(scope, filter, continue_token.as_deref()).await?;
+        let page = cluster
+            .list_values::<T::Api>(scope, filter, continue_token.as_deref())
+            .await?;
         for object in page.content {
             let object = wire::scrub::<T>(object);
             // An error is a gap in the snapshot.
@@ -371,7 +478,10 @@ async fn read_operator_pods(
     collected: &mut Collected,
 ) -> Result<(), ClusterError> {
     for (_, label, _) in PODS_ONLY_OPERATORS {
-        let filter = Filter { labels: Some(label), fields: None };
+        let filter = Filter {
+            labels: Some(label),
+            fields: None,
+        };
         let pods = read::<wire::Pod>(cluster, &request.scope, filter, keep).await;
         collected.merge_or_record_gap(Resource::Pods, pods)?;
     }
@@ -385,15 +495,26 @@ fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<
     }
     let sets = &collected.snapshot.workloads;
     let existing: Vec<String> = sets.iter().map(|set| set.meta.name.clone()).collect();
-    match request.names.iter().find(|name| !sets.iter().any(|set| set.is_called(name))) {
+    match request
+        .names
+        .iter()
+        .find(|name| !sets.iter().any(|set| set.is_called(name)))
+    {
         None => {
-            let others = collected.snapshot.select(|set| request.names.iter().any(|name| set.is_called(name)));
+            let others = collected
+                .snapshot
+                .select(|set| request.names.iter().any(|name| set.is_called(name)));
             collected.unselected.extend(others);
             Ok(())
         }
         Some(missing) => {
             require_all_sets(&collected.snapshot)?;
-            Err(ClusterError::NotFound(not_found_message(missing, &request.scope, &existing, &collected.snapshot.pods)))
+            Err(ClusterError::NotFound(not_found_message(
+                missing,
+                &request.scope,
+                &existing,
+                &collected.snapshot.pods,
+            )))
         }
     }
 }
@@ -402,19 +523,38 @@ fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<
 ///
 /// # Errors
 /// If the node does not exist, or its members are unknown.
-pub fn select_on_node(snapshot: &mut Snapshot, node: &NodeName) -> Result<Vec<Workload>, ClusterError> {
-    if let Some(gap) = [Resource::Pods, Resource::Nodes].into_iter().find_map(|kind| snapshot.gap(kind)) {
-        return Err(ClusterError::Conflict(format!("the members on {node} are unknown: {gap}")));
+pub fn select_on_node(
+    snapshot: &mut Snapshot,
+    node: &NodeName,
+) -> Result<Vec<Workload>, ClusterError> {
+    if let Some(gap) = [Resource::Pods, Resource::Nodes]
+        .into_iter()
+        .find_map(|kind| snapshot.gap(kind))
+    {
+        return Err(ClusterError::Conflict(format!(
+            "the members on {node} are unknown: {gap}"
+        )));
     }
     if snapshot.nodes.iter().all(|one| one.name() != *node) {
-        return Err(ClusterError::NotFound(format!("node/{node} not found; `kubectl get nodes` lists them")));
+        return Err(ClusterError::NotFound(format!(
+            "node/{node} not found; `kubectl get nodes` lists them"
+        )));
     }
-    let sets: HashSet<_> = members_on(snapshot, node).iter().map(|(set, _)| set.meta.uid.clone()).collect();
+    let sets: HashSet<_> = members_on(snapshot, node)
+        .iter()
+        .map(|(set, _)| set.meta.uid.clone())
+        .collect();
     Ok(snapshot.select(|set| sets.contains(&set.meta.uid)))
 }
 
-/// The message for a missing StatefulSet: names the existing ones, and an operator that runs this database without a StatefulSet.
-pub fn not_found_message(missing: &WorkloadName, scope: &Scope, existing: &[String], pods: &[Pod]) -> String {
+/// The message for a missing StatefulSet: names the existing ones, and an operator that runs this
+/// database without a StatefulSet.
+pub fn not_found_message(
+    missing: &WorkloadName,
+    scope: &Scope,
+    existing: &[String],
+    pods: &[Pod],
+) -> String {
     let location = match scope {
         Scope::All => "in any namespace".to_owned(),
         Scope::One(namespace) => format!("in namespace {namespace}"),
@@ -425,17 +565,29 @@ pub fn not_found_message(missing: &WorkloadName, scope: &Scope, existing: &[Stri
             let first = first.iter().map(|name| name.clone() + ", ");
             format!("; existing: {}{last}", first.collect::<String>())
         }
-        many => format!("; there are {} others, run `kubectl stateful status`", many.len()),
+        many => format!(
+            "; there are {} others, run `kubectl stateful status`",
+            many.len()
+        ),
     };
     let message = format!("statefulset/{missing} not found {location}{others}");
     let operator_hints = pods_only_operator_hints(pods, Some(missing.as_str()));
-    std::iter::once(message).chain(operator_hints).collect::<Vec<_>>().join("; ")
+    std::iter::once(message)
+        .chain(operator_hints)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 /// Whether events may explain a problem: pods are missing, or PVCs are not bound or not resized.
 fn needs_events(snapshot: &Snapshot) -> bool {
-    snapshot.claims.iter().any(|claim| claim.phase != "Bound" || claim.requested_bytes > claim.capacity_bytes)
-        || snapshot.workloads.iter().any(|set| set.status.replicas < set.replicas)
+    snapshot
+        .claims
+        .iter()
+        .any(|claim| claim.phase != "Bound" || claim.requested_bytes > claim.capacity_bytes)
+        || snapshot
+            .workloads
+            .iter()
+            .any(|set| set.status.replicas < set.replicas)
 }
 
 /// Reads the events that explain missing pods and volumes, always with two lists.
@@ -445,16 +597,30 @@ async fn read_events(
     keep: Keep,
     collected: &mut Collected,
 ) -> Result<(), ClusterError> {
-    let about = |fields| Filter { labels: None, fields: Some(fields) };
+    let about = |fields| Filter {
+        labels: None,
+        fields: Some(fields),
+    };
     let (claims, sets) = tokio::join!(
-        read::<wire::Event>(cluster, &request.scope, about("involvedObject.kind=PersistentVolumeClaim"), keep),
-        read::<wire::Event>(cluster, &request.scope, about("involvedObject.kind=StatefulSet,type=Warning"), keep),
+        read::<wire::Event>(
+            cluster,
+            &request.scope,
+            about("involvedObject.kind=PersistentVolumeClaim"),
+            keep
+        ),
+        read::<wire::Event>(
+            cluster,
+            &request.scope,
+            about("involvedObject.kind=StatefulSet,type=Warning"),
+            keep
+        ),
     );
     collected.merge_or_record_gap(Resource::Events, claims)?;
     collected.merge_or_record_gap(Resource::Events, sets)
 }
 
-/// Finds other pods that have the name of a missing one: they may lack the label by which members are selected.
+/// Finds other pods that have the name of a missing one: they may lack the label by which members
+/// are selected.
 async fn read_pods_in_place_of_missing(
     cluster: &Cluster,
     keep: Keep,
@@ -466,7 +632,10 @@ async fn read_pods_in_place_of_missing(
     let found: Vec<_> = stream::iter(missing_pods(&collected.snapshot))
         .map(|(namespace, pod)| async move {
             let named = format!("metadata.name={pod}");
-            let filter = Filter { labels: None, fields: Some(&named) };
+            let filter = Filter {
+                labels: None,
+                fields: Some(&named),
+            };
             read::<wire::Pod>(cluster, &Scope::One(namespace), filter, keep).await
         })
         .buffer_unordered(MISSING_POD_LOOKUPS)
@@ -480,14 +649,24 @@ async fn read_pods_in_place_of_missing(
 
 /// The missing pods of the StatefulSets, up to the number that is searched by name.
 fn missing_pods(snapshot: &Snapshot) -> Vec<(Namespace, PodName)> {
-    let lacking = || snapshot.workloads.iter().filter(|set| set.status.replicas < set.replicas);
+    let lacking = || {
+        snapshot
+            .workloads
+            .iter()
+            .filter(|set| set.status.replicas < set.replicas)
+    };
     if lacking().next().is_none() {
         return Vec::new();
     }
-    let existing: HashSet<(&str, &str)> =
-        snapshot.pods.iter().map(|pod| (pod.meta.namespace.as_str(), pod.meta.name.as_str())).collect();
+    let existing: HashSet<(&str, &str)> = snapshot
+        .pods
+        .iter()
+        .map(|pod| (pod.meta.namespace.as_str(), pod.meta.name.as_str()))
+        .collect();
     let mut missing = Vec::new();
-    for (set, ordinal) in lacking().flat_map(|set| set.ordinals().map(move |ordinal| (set, ordinal))) {
+    for (set, ordinal) in
+        lacking().flat_map(|set| set.ordinals().map(move |ordinal| (set, ordinal)))
+    {
         let pod = set.pod_name(ordinal);
         if !existing.contains(&(set.meta.namespace.as_str(), pod.as_str())) {
             missing.push((set.meta.namespace.clone(), pod));
@@ -500,5 +679,9 @@ fn missing_pods(snapshot: &Snapshot) -> Vec<(Namespace, PodName)> {
 }
 
 fn skipped_gap(resource: Resource, why: &str) -> Gap {
-    Gap { resource, why: why.to_owned(), attempted: false }
+    Gap {
+        resource,
+        why: why.to_owned(),
+        attempted: false,
+    }
 }

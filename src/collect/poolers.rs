@@ -12,14 +12,21 @@ use crate::wire;
 
 /// The selected StatefulSets whose clients may use a pooler.
 fn pooled<'s>(snapshot: &'s Snapshot, request: &ReadRequest) -> impl Iterator<Item = &'s Workload> {
-    snapshot.workloads.iter().filter(|set| engines::recognise(set, request.engine.as_deref()).0.has_postgres_poolers)
+    snapshot.workloads.iter().filter(|set| {
+        engines::recognise(set, request.engine.as_deref())
+            .0
+            .has_postgres_poolers
+    })
 }
 
 fn namespaces(snapshot: &Snapshot, request: &ReadRequest) -> BTreeSet<Namespace> {
-    pooled(snapshot, request).map(|set| set.meta.namespace.clone()).collect()
+    pooled(snapshot, request)
+        .map(|set| set.meta.namespace.clone())
+        .collect()
 }
 
-/// Adds the pods with PgBouncer that belong to no StatefulSet, with one request for each namespace that has PostgreSQL.
+/// Adds the pods with PgBouncer that belong to no StatefulSet, with one request for each namespace
+/// that has PostgreSQL.
 pub(super) async fn read_pods(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -28,13 +35,27 @@ pub(super) async fn read_pods(
 ) -> Result<(), ClusterError> {
     let others = format!("!{POD_LABEL}");
     for namespace in namespaces(&collected.snapshot, request) {
-        let filter = Filter { labels: Some(&others), fields: None };
-        let pods = read::<wire::Pod>(cluster, &Scope::One(namespace), filter, keep).await.map(|mut all| {
-            all.snapshot.pods.retain(|pod| pgbouncer::container(pod).is_some());
-            let Collected { snapshot, objects, .. } = &mut all;
-            objects.retain(|object| snapshot.pods.iter().any(|pod| object["metadata"]["uid"] == pod.meta.uid.as_str()));
-            all
-        });
+        let filter = Filter {
+            labels: Some(&others),
+            fields: None,
+        };
+        let pods = read::<wire::Pod>(cluster, &Scope::One(namespace), filter, keep)
+            .await
+            .map(|mut all| {
+                all.snapshot
+                    .pods
+                    .retain(|pod| pgbouncer::container(pod).is_some());
+                let Collected {
+                    snapshot, objects, ..
+                } = &mut all;
+                objects.retain(|object| {
+                    snapshot
+                        .pods
+                        .iter()
+                        .any(|pod| object["metadata"]["uid"] == pod.meta.uid.as_str())
+                });
+                all
+            });
         collected.merge_or_record_gap(Resource::Pods, pods)?;
     }
     Ok(())
@@ -43,18 +64,40 @@ pub(super) async fn read_pods(
 /// The queries to each PgBouncer that runs, and through each Pgpool-II.
 pub(super) fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProbe> {
     let namespaces = namespaces(snapshot, request);
-    let is_new = |pod: &&Pod| snapshot.probes.iter().all(|output| output.pod_uid != pod.meta.uid);
-    let near = snapshot.pods.iter().filter(|pod| namespaces.contains(&pod.meta.namespace));
-    let of_pgbouncer = near.filter_map(|pod| Some((pod, pgbouncer::container(pod).filter(|name| pod.runs(name))?)));
+    let is_new = |pod: &&Pod| {
+        snapshot
+            .probes
+            .iter()
+            .all(|output| output.pod_uid != pod.meta.uid)
+    };
+    let near = snapshot
+        .pods
+        .iter()
+        .filter(|pod| namespaces.contains(&pod.meta.namespace));
+    let of_pgbouncer = near.filter_map(|pod| {
+        Some((
+            pod,
+            pgbouncer::container(pod).filter(|name| pod.runs(name))?,
+        ))
+    });
     let of_pgbouncer = of_pgbouncer
         .filter(|(pod, _)| is_new(pod))
-        .map(|(pod, container)| PendingProbe { pod: pod.clone(), probe: pgbouncer::probe(container) });
+        .map(|(pod, container)| PendingProbe {
+            pod: pod.clone(),
+            probe: pgbouncer::probe(container),
+        });
     let through_pgpool = pooled(snapshot, request).filter_map(|set| {
         let service = proxy(&snapshot.services, set).filter(|name| name.ends_with("pgpool"))?;
-        let pod = snapshot.pods_of(&[set]).into_iter().find(|pod| pod.is_ready())?;
+        let pod = snapshot
+            .pods_of(&[set])
+            .into_iter()
+            .find(|pod| pod.is_ready())?;
         let engine = engines::recognise(set, request.engine.as_deref()).0;
         let container = engines::container(engine, set, pod, request.container.as_deref())?;
-        Some(PendingProbe { pod: pod.clone(), probe: pgpool::probe(&container, service) })
+        Some(PendingProbe {
+            pod: pod.clone(),
+            probe: pgpool::probe(&container, service),
+        })
     });
     of_pgbouncer.chain(through_pgpool).collect()
 }

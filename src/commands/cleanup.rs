@@ -1,4 +1,5 @@
-//! `cleanup`: deletes the old volumes of a StatefulSet, and removes the taints that were added for its members.
+//! `cleanup`: deletes the old volumes of a StatefulSet, and removes the taints that were added for
+//! its members.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
@@ -14,8 +15,8 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{
-    FENCE_LABEL, HELPER_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT,
-    RETAINED_LABEL, Rule, WorkloadName, parse_ordinal, relocation_taint_value,
+    FENCE_LABEL, HELPER_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
+    RELOCATION_TAINT, RETAINED_LABEL, Rule, WorkloadName, parse_ordinal, relocation_taint_value,
 };
 use crate::phrase::kubectl;
 use crate::plan::WorkloadRef;
@@ -63,28 +64,53 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         found => WorkloadRef::of(&found?),
     };
     let probe_timeout = args.engine.probe_timeout();
-    let change = Change { context, cluster, args: &args.change, unverified: false, probe_timeout, snapshot: false };
-    let (input, criteria) =
-        (PlanInput { attachments: true, ..args.engine.plan_input(&name) }, args.engine.criteria(DEFAULT_MAX_LAG_BYTES));
-    let request =
-        Cleanup { member, overrides: args.allow.overrides(), is_unattended: args.change.skips_confirmation() };
+    let change = Change {
+        context,
+        cluster,
+        args: &args.change,
+        unverified: false,
+        probe_timeout,
+        snapshot: false,
+    };
+    let (input, criteria) = (
+        PlanInput {
+            attachments: true,
+            ..args.engine.plan_input(&name)
+        },
+        args.engine.criteria(DEFAULT_MAX_LAG_BYTES),
+    );
+    let request = Cleanup {
+        member,
+        overrides: args.allow.overrides(),
+        is_unattended: args.change.skips_confirmation(),
+    };
 
-    let journals = context.journals(cluster, workload.clone(), &args.change.journal_args).await;
+    let journals = context
+        .journals(cluster, workload.clone(), &args.change.journal_args)
+        .await;
     change.ensure_no_unfinished_run(&journals, None).await?;
     let build_plan = async || {
-        let (snapshot, now) = (input.read(context, cluster, &criteria).await?, (context.now)());
+        let (snapshot, now) = (
+            input.read(context, cluster, &criteria).await?,
+            (context.now)(),
+        );
         let situation = input.situation(&snapshot, &criteria)?;
         // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let found = journals
+            .runs()
+            .await
+            .map_err(|error| journal_failure(&error))?;
         let runs: Vec<_> = found.readable().collect();
-        let lost_sources = planner::members_with_leftovers(&situation, &request).into_iter().filter_map(|pod| {
-            let why = planner::lost_source(&runs, &pod, &snapshot)?;
-            Some(
-                Rule::Diverged
-                    .permanent(format!("{pod} has resynced, and {why}"))
-                    .hint("only if the running members have all data"),
-            )
-        });
+        let lost_sources = planner::members_with_leftovers(&situation, &request)
+            .into_iter()
+            .filter_map(|pod| {
+                let why = planner::lost_source(&runs, &pod, &snapshot)?;
+                Some(
+                    Rule::Diverged
+                        .permanent(format!("{pod} has resynced, and {why}"))
+                        .hint("only if the running members have all data"),
+                )
+            });
         let accepted = accept(&request.overrides, lost_sources)?;
         let mut plan = planner::cleanup(&situation, &request, run_id(now), now)
             .map_err(|refusal| change.refusal_failure(&refusal))?;
@@ -92,20 +118,25 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Ok(plan)
     };
     if Box::pin(build_plan()).await?.phases.is_empty() {
-        context.nothing_to_do(&format!("{word} has no old volume and no taint: nothing to do"));
+        context.nothing_to_do(&format!(
+            "{word} has no old volume and no taint: nothing to do"
+        ));
         return Ok(());
     }
     Box::pin(change.plan_and_run(workload, build_plan)).await
 }
 
-/// Replaces the failure for a `missing` StatefulSet if its runs have left something. A journal needs its StatefulSet, so no plan can remove that.
+/// Replaces the failure for a `missing` StatefulSet if its runs have left something. A journal
+/// needs its StatefulSet, so no plan can remove that.
 async fn with_leftovers(
     missing: Failure,
     name: &WorkloadName,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Failure, Failure> {
-    let Scope::One(namespace) = context.one_namespace(cluster)? else { return Ok(missing) };
+    let Scope::One(namespace) = context.one_namespace(cluster)? else {
+        return Ok(missing);
+    };
     let hints = match leftovers(cluster, &namespace, name).await {
         Err(ClusterError::Forbidden { .. }) => Vec::new(),
         found => found?,
@@ -114,13 +145,19 @@ async fn with_leftovers(
         return Ok(missing);
     }
     Ok(hints.into_iter().fold(
-        Failure::refused(format!("statefulset/{name} was deleted, and its runs have left objects")),
+        Failure::refused(format!(
+            "statefulset/{name} was deleted, and its runs have left objects"
+        )),
         Failure::hint,
     ))
 }
 
 /// Each leftover of a StatefulSet on nodes and volumes, with the command that removes it.
-async fn leftovers(cluster: &Cluster, namespace: &Namespace, set: &WorkloadName) -> Result<Vec<String>, ClusterError> {
+async fn leftovers(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    set: &WorkloadName,
+) -> Result<Vec<String>, ClusterError> {
     // The name of a pod, or of one of its PVCs.
     let belongs_to = |name: &str, set: &str| {
         name.rsplit_once('-').is_some_and(|(stem, end)| {
@@ -129,38 +166,58 @@ async fn leftovers(cluster: &Cluster, namespace: &Namespace, set: &WorkloadName)
     };
     // The PVCs of `orders-db` end like those of `db`.
     let existing = cluster.namespaced::<StatefulSet>(namespace).list().await?;
-    let is_of_member =
-        |name: &str| belongs_to(name, set.as_str()) && !existing.iter().any(|other| belongs_to(name, other.name()));
+    let is_of_member = |name: &str| {
+        belongs_to(name, set.as_str())
+            && !existing.iter().any(|other| belongs_to(name, other.name()))
+    };
     let mut found = Vec::new();
     let taint_value = relocation_taint_value(namespace, set.as_str());
     for node in cluster.cluster_scoped::<Node>().list().await? {
-        let own = node
-            .taints()
-            .iter()
-            .filter(|one| one.key.starts_with(RELOCATION_TAINT) && one.value.as_ref() == Some(&taint_value));
+        let own = node.taints().iter().filter(|one| {
+            one.key.starts_with(RELOCATION_TAINT) && one.value.as_ref() == Some(&taint_value)
+        });
         let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS.map(|key| node.label(key));
-        let is_out_of_service = of_namespace == Some(namespace.as_str()) && of_pod.is_some_and(is_of_member);
+        let is_out_of_service =
+            of_namespace == Some(namespace.as_str()) && of_pod.is_some_and(is_of_member);
         let name = node.name();
-        for key in own.map(|taint| taint.key.as_str()).chain(is_out_of_service.then_some(OUT_OF_SERVICE_TAINT)) {
-            let uncordon =
-                if node.is_cordoned() { format!(" && {}", kubectl("uncordon {}", &[&name])) } else { String::new() };
+        for key in own
+            .map(|taint| taint.key.as_str())
+            .chain(is_out_of_service.then_some(OUT_OF_SERVICE_TAINT))
+        {
+            let uncordon = if node.is_cordoned() {
+                format!(" && {}", kubectl("uncordon {}", &[&name]))
+            } else {
+                String::new()
+            };
             found.push(format!(
                 "let pods start on node/{name} again: `{}{uncordon}`",
                 kubectl("taint nodes {} {}-", &[&name, &key])
             ));
         }
     }
-    let claims = cluster.namespaced::<PersistentVolumeClaim>(namespace).list().await?;
-    for claim in claims.iter().filter(|claim| claim.label(HELPER_LABEL).is_some() && is_of_member(claim.name())) {
+    let claims = cluster
+        .namespaced::<PersistentVolumeClaim>(namespace)
+        .list()
+        .await?;
+    for claim in claims
+        .iter()
+        .filter(|claim| claim.label(HELPER_LABEL).is_some() && is_of_member(claim.name()))
+    {
         found.push(format!(
             "delete a temporary PVC; its PV is kept: `{}`",
             kubectl("delete pvc {} -n {}", &[&claim.name(), namespace])
         ));
     }
     for volume in cluster.cluster_scoped::<PersistentVolume>().list().await? {
-        let is_kept = [RETAINED_LABEL, FENCE_LABEL, HELPER_LABEL].iter().any(|key| volume.label(key).is_some());
-        let claim = volume.claim_ref().filter(|claim| claim.namespace.as_deref() == Some(namespace.as_str()));
-        if let Some(claim) = claim.and_then(|claim| claim.name.as_deref()).filter(|claim| is_of_member(claim))
+        let is_kept = [RETAINED_LABEL, FENCE_LABEL, HELPER_LABEL]
+            .iter()
+            .any(|key| volume.label(key).is_some());
+        let claim = volume
+            .claim_ref()
+            .filter(|claim| claim.namespace.as_deref() == Some(namespace.as_str()));
+        if let Some(claim) = claim
+            .and_then(|claim| claim.name.as_deref())
+            .filter(|claim| is_of_member(claim))
             && is_kept
             && volume.phase() == "Released"
         {
@@ -168,7 +225,9 @@ async fn leftovers(cluster: &Cluster, namespace: &Namespace, set: &WorkloadName)
                 r#"patch pv {} --type merge -p '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'"#,
                 &[&volume.name()],
             );
-            found.push(format!("if you no longer need this data of pvc/{claim}, erase it: `{patch}`"));
+            found.push(format!(
+                "if you no longer need this data of pvc/{claim}, erase it: `{patch}`"
+            ));
         }
     }
     Ok(found)

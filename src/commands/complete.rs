@@ -1,6 +1,7 @@
 //! Shell completion: flags and their values from the parser, names from the cluster.
 //!
-//! It prints no errors and takes less than a second, because a person is waiting after pressing Tab.
+//! It prints no errors and takes less than a second, because a person is waiting after pressing
+//! Tab.
 
 use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
@@ -31,16 +32,23 @@ const NO_FILES: &str = ":4";
 /// kubectl's directive after the candidates: the shell adds file names.
 const FILES: &str = ":0";
 
-/// The output that kubectl expects from the completion of a plugin, for the words typed after `kubectl stateful`.
+/// The output that kubectl expects from the completion of a plugin, for the words typed after
+/// `kubectl stateful`.
 pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
     let current = words.pop().unwrap_or_default();
     let wants_files = Arc::new(AtomicBool::new(false));
     let mut command = leave_files_to_the_shell(add_name_completers(parser, &words), &wants_files);
     let index = words.len() + 1;
-    let line = std::iter::once(OsString::from("kubectl-stateful")).chain(words).chain([current.clone()]).collect();
+    let line = std::iter::once(OsString::from("kubectl-stateful"))
+        .chain(words)
+        .chain([current.clone()])
+        .collect();
     let candidates = complete(&mut command, line, index, None).unwrap_or_default();
     let mut lines = String::new();
-    for candidate in candidates.iter().filter(|candidate| !candidate.is_hide_set()) {
+    for candidate in candidates
+        .iter()
+        .filter(|candidate| !candidate.is_hide_set())
+    {
         let value = candidate.get_value().to_string_lossy();
         // Like kubectl, offer flags only after a dash was typed: otherwise they hide the names.
         if value.chars().any(char::is_control) || (current.is_empty() && value.starts_with('-')) {
@@ -54,25 +62,40 @@ pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
         }
         lines.push('\n');
     }
-    let directive = if wants_files.load(Ordering::Relaxed) && lines.is_empty() { FILES } else { NO_FILES };
+    let directive = if wants_files.load(Ordering::Relaxed) && lines.is_empty() {
+        FILES
+    } else {
+        NO_FILES
+    };
     lines + directive + "\n"
 }
 
-/// Adds completers that read names from where the words typed so far point: namespace, context, file.
+/// Adds completers that read names from where the words typed so far point: namespace, context,
+/// file.
 pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
     let typed = Arc::new(TypedWords::read(parser.clone(), words));
     let add = |arg: Arg| {
-        let Some(name_kind) = NameKind::of(&arg) else { return arg };
+        let Some(name_kind) = NameKind::of(&arg) else {
+            return arg;
+        };
         let typed = Arc::clone(&typed);
-        arg.add(ArgValueCompleter::new(move |current: &OsStr| typed.complete_names(name_kind, current)))
+        arg.add(ArgValueCompleter::new(move |current: &OsStr| {
+            typed.complete_names(name_kind, current)
+        }))
     };
-    parser.mut_args(add).mut_subcommands(|subcommand| subcommand.mut_args(add))
+    parser
+        .mut_args(add)
+        .mut_subcommands(|subcommand| subcommand.mut_args(add))
 }
 
-/// Records that a file name is expected, instead of listing files: the shell handles `~` and spaces better.
+/// Records that a file name is expected, instead of listing files: the shell handles `~` and spaces
+/// better.
 fn leave_files_to_the_shell(command: Command, wants_files: &Arc<AtomicBool>) -> Command {
     let note = |arg: Arg| {
-        if !matches!(arg.get_value_hint(), ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath) {
+        if !matches!(
+            arg.get_value_hint(),
+            ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath
+        ) {
             return arg;
         }
         let wants_files = Arc::clone(wants_files);
@@ -81,7 +104,9 @@ fn leave_files_to_the_shell(command: Command, wants_files: &Arc<AtomicBool>) -> 
             Vec::new()
         }))
     };
-    command.mut_args(note).mut_subcommands(|subcommand| subcommand.mut_args(note))
+    command
+        .mut_args(note)
+        .mut_subcommands(|subcommand| subcommand.mut_args(note))
 }
 
 /// The kind of names to complete.
@@ -128,7 +153,10 @@ impl TypedWords {
     /// Parses as much as possible: the command line is unfinished and may be wrong.
     fn read(parser: Command, words: &[OsString]) -> Self {
         let line = std::iter::once(OsString::from("kubectl-stateful")).chain(join_values(words));
-        let parsed = parser.ignore_errors(true).args_override_self(true).try_get_matches_from(line);
+        let parsed = parser
+            .ignore_errors(true)
+            .args_override_self(true)
+            .try_get_matches_from(line);
         let Ok(matches) = parsed else {
             return Self::default();
         };
@@ -136,9 +164,21 @@ impl TypedWords {
         let mut connect = ConnectArgs::from_arg_matches(inner).unwrap_or_default();
         connect.prompts = Prompts::Never;
         let strings = |id: &str| -> Vec<String> {
-            inner.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned().collect()
+            inner
+                .try_get_many::<String>(id)
+                .ok()
+                .flatten()
+                .into_iter()
+                .flatten()
+                .cloned()
+                .collect()
         };
-        Self { connect, namespaces: parse_namespace_args(inner), from: strings("from").pop(), names: strings("names") }
+        Self {
+            connect,
+            namespaces: parse_namespace_args(inner),
+            from: strings("from").pop(),
+            names: strings("names"),
+        }
     }
 
     fn complete_names(&self, name_kind: NameKind, current: &OsStr) -> Vec<CompletionCandidate> {
@@ -148,15 +188,23 @@ impl TypedWords {
             return Vec::new();
         }
         let prefix = match (name_kind, current.split_once('/')) {
-            (NameKind::StatefulSets, Some((kind, _))) if KINDS.contains(&kind.to_lowercase().as_str()) => {
+            (NameKind::StatefulSets, Some((kind, _)))
+                if KINDS.contains(&kind.to_lowercase().as_str()) =>
+            {
                 format!("{kind}/")
             }
             _ => String::new(),
         };
         let (typed, word) = (self.clone(), current.clone());
-        let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind, &word)).unwrap_or_default();
-        let offered = names.into_iter().map(|name| prefix.clone() + &name).filter(|name| name.starts_with(&current));
-        let new = offered.filter(|name| !matches!(name_kind, NameKind::StatefulSets) || !self.names.contains(name));
+        let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind, &word))
+            .unwrap_or_default();
+        let offered = names
+            .into_iter()
+            .map(|name| prefix.clone() + &name)
+            .filter(|name| name.starts_with(&current));
+        let new = offered.filter(|name| {
+            !matches!(name_kind, NameKind::StatefulSets) || !self.names.contains(name)
+        });
         new.map(CompletionCandidate::new).collect()
     }
 
@@ -167,9 +215,14 @@ impl TypedWords {
             // A StatefulSet cannot be selected by name across all namespaces.
             (NameKind::StatefulSets, None) if self.namespaces.all_namespaces => Vec::new(),
             (_, None) => {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok();
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_all()
+                    .build()
+                    .ok();
                 runtime
-                    .and_then(|runtime| runtime.block_on(self.names_from_cluster(name_kind, current)))
+                    .and_then(|runtime| {
+                        runtime.block_on(self.names_from_cluster(name_kind, current))
+                    })
                     .unwrap_or_default()
             }
         }
@@ -183,15 +236,34 @@ impl TypedWords {
             NameKind::Classes => cluster.names::<StorageClass>(&Scope::All).await.ok(),
             NameKind::Members => self.members(cluster).await,
             NameKind::Runs => {
-                let sets: Vec<_> = self.statefulsets(cluster).await?.iter().map(WorkloadRef::of).collect();
+                let sets: Vec<_> = self
+                    .statefulsets(cluster)
+                    .await?
+                    .iter()
+                    .map(WorkloadRef::of)
+                    .collect();
                 let namespace = self.namespaces.journal_namespace();
-                let found = list_runs(cluster, &sets, namespace.as_ref(), JournalLocation::Local).await.ok()?;
-                Some(found.into_iter().flat_map(|found| found.runs).map(|run| run.id).collect())
+                let found = list_runs(cluster, &sets, namespace.as_ref(), JournalLocation::Local)
+                    .await
+                    .ok()?;
+                Some(
+                    found
+                        .into_iter()
+                        .flat_map(|found| found.runs)
+                        .map(|run| run.id)
+                        .collect(),
+                )
             }
             NameKind::StatefulSets => {
-                let mut names = cluster.names::<StatefulSet>(&self.namespaces.scope(cluster)).await.ok()?;
+                let mut names = cluster
+                    .names::<StatefulSet>(&self.namespaces.scope(cluster))
+                    .await
+                    .ok()?;
                 // Pods are offered only after `db-`, so that `d` completes to `db`.
-                if names.iter().any(|name| current.starts_with(&format!("{name}-"))) {
+                if names
+                    .iter()
+                    .any(|name| current.starts_with(&format!("{name}-")))
+                {
                     names.extend(self.members(cluster).await.unwrap_or_default());
                 }
                 Some(names)
@@ -202,10 +274,15 @@ impl TypedWords {
 
     /// The StatefulSets of the database that was typed, or else all of the namespace.
     async fn statefulsets(&self, cluster: &Cluster) -> Option<Vec<Workload>> {
-        let mut snapshot = read_statefulsets(cluster, &self.namespaces.scope(cluster)).await.ok()?;
+        let mut snapshot = read_statefulsets(cluster, &self.namespaces.scope(cluster))
+            .await
+            .ok()?;
         let names = parse_names(&self.names).unwrap_or_default();
-        let is_typed =
-            |set: &Workload| names.iter().any(|name| set.is_called(name) || set.ordinal_of(name.as_str()).is_some());
+        let is_typed = |set: &Workload| {
+            names
+                .iter()
+                .any(|name| set.is_called(name) || set.ordinal_of(name.as_str()).is_some())
+        };
         if snapshot.workloads.iter().any(is_typed) {
             snapshot.select(is_typed);
         }
@@ -215,12 +292,17 @@ impl TypedWords {
     /// Includes the members whose pod is missing: those are the ones to rebuild.
     async fn members(&self, cluster: &Cluster) -> Option<Vec<String>> {
         let sets = self.statefulsets(cluster).await?;
-        Some(sets.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal).0)).collect())
+        Some(
+            sets.iter()
+                .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal).0))
+                .collect(),
+        )
     }
 
     /// Names from the file of `--from`. Standard input cannot be read during completion.
     fn names_from_file(&self, path: &str, name_kind: NameKind) -> Vec<String> {
-        let contents = (path != "-").then(|| archive::read(path, std::io::empty(), jiff::Timestamp::UNIX_EPOCH));
+        let contents = (path != "-")
+            .then(|| archive::read(path, std::io::empty(), jiff::Timestamp::UNIX_EPOCH));
         let Some(Ok(contents)) = contents else {
             return Vec::new();
         };
@@ -228,8 +310,15 @@ impl TypedWords {
         let sets = contents.snapshot.workloads.into_iter();
         let mut names: Vec<String> = match name_kind {
             NameKind::Namespaces => sets.map(|workload| workload.meta.namespace.0).collect(),
-            NameKind::Nodes => contents.snapshot.nodes.into_iter().map(|node| node.meta.name).collect(),
-            NameKind::Members | NameKind::Runs | NameKind::Classes | NameKind::Entry(_) => Vec::new(),
+            NameKind::Nodes => contents
+                .snapshot
+                .nodes
+                .into_iter()
+                .map(|node| node.meta.name)
+                .collect(),
+            NameKind::Members | NameKind::Runs | NameKind::Classes | NameKind::Entry(_) => {
+                Vec::new()
+            }
             NameKind::StatefulSets => sets
                 .filter(|workload| scope.covers(&workload.meta.namespace))
                 .map(|workload| workload.meta.name)
@@ -253,7 +342,10 @@ fn join_values(words: &[OsString]) -> Vec<OsString> {
         match joined.last_mut() {
             Some(flag) if word == "=" && flag.to_string_lossy().starts_with("--") => {
                 flag.push("=");
-                flag.push(rest.next().map_or(OsStr::new(""), |value| value.as_os_str()));
+                flag.push(
+                    rest.next()
+                        .map_or(OsStr::new(""), |value| value.as_os_str()),
+                );
             }
             _ => joined.push(word.clone()),
         }
@@ -262,12 +354,18 @@ fn join_values(words: &[OsString]) -> Vec<OsString> {
 }
 
 /// Runs `work` on a thread, which ends with the program if it takes longer than `timeout`.
-fn run_with_timeout<T: Send + 'static>(timeout: Duration, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+fn run_with_timeout<T: Send + 'static>(
+    timeout: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
     let (sender, receiver) = mpsc::channel();
     let worker = move || {
         // The receiver is gone after the timeout.
         let _ = sender.send(work());
     };
-    std::thread::Builder::new().name("names".to_owned()).spawn(worker).ok()?;
+    std::thread::Builder::new()
+        .name("names".to_owned())
+        .spawn(worker)
+        .ok()?;
     receiver.recv_timeout(timeout).ok()
 }

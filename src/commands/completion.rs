@@ -7,7 +7,8 @@ use super::Context;
 use crate::failure::{Failure, FailureKind};
 use crate::ui::Written;
 
-/// The script that kubectl runs to complete a plugin. It must be on PATH as `kubectl_complete-stateful`.
+/// The script that kubectl runs to complete a plugin. It must be on PATH as
+/// `kubectl_complete-stateful`.
 pub const SHIM: &str = include_str!("../../completions/kubectl_complete-stateful");
 
 /// The name of the program when it is run without kubectl.
@@ -72,7 +73,8 @@ pub fn script(shell: Shell) -> std::io::Result<String> {
 /// # Errors
 /// If the script cannot be generated or printed.
 pub fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let script = script(args.shell).map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?;
+    let script = script(args.shell)
+        .map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?;
     let (Written::All | Written::ReaderGone) = context.ui.print(&script)?;
     Ok(())
 }

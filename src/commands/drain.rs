@@ -1,4 +1,5 @@
-//! `drain`: prepares a node for a reboot, or moves all data off it. [`crate::planner::drain`] decides what each member needs.
+//! `drain`: prepares a node for a reboot, or moves all data off it. [`crate::planner::drain`]
+//! decides what each member needs.
 
 use std::time::Duration;
 
@@ -88,41 +89,83 @@ pub(super) async fn drain(
     scope: Scope,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
-    let command = DrainCommand { migrations, settings, scope, interrupt };
+    let command = DrainCommand {
+        migrations,
+        settings,
+        scope,
+        interrupt,
+    };
     let (change, node) = (&command.migrations.change, &settings.node);
     Box::pin(command.resume_unfinished()).await?;
 
     let (sets, outline) = Box::pin(command.outline()).await?;
     let (plans, blocked) = (outline.plans().collect::<Vec<_>>(), outline.blocked());
-    let question =
-        if blocked.is_empty() { format!("drain {node}") } else { format!("drain the other members of {node}") };
+    let question = if blocked.is_empty() {
+        format!("drain {node}")
+    } else {
+        format!("drain the other members of {node}")
+    };
     let place = format!("in {}", change.cluster.display());
     let draw = |detail, screen: &_| view::outline(&outline, detail, screen);
-    let Some(consent) = change.confirm_runs((&outline, &plans), draw, &question, &place).await? else {
+    let Some(consent) = change
+        .confirm_runs((&outline, &plans), draw, &question, &place)
+        .await?
+    else {
         return require_none(&blocked, settings);
     };
 
     let started = Instant::now();
-    let databases = sets.iter().zip(&outline.databases).filter(|(_, database)| !database.plans.is_empty());
-    let mut databases: Vec<_> =
-        databases.map(|(set, database)| Confirmed::new(&command, set, database, consent)).collect();
+    let databases = sets
+        .iter()
+        .zip(&outline.databases)
+        .filter(|(_, database)| !database.plans.is_empty());
+    let mut databases: Vec<_> = databases
+        .map(|(set, database)| Confirmed::new(&command, set, database, consent))
+        .collect();
     let result = Box::pin(command.run_stages(&mut databases)).await;
-    result.map_err(|failure| failure.hint(format!("`{}` continues with all databases", command.command_line())))?;
+    result.map_err(|failure| {
+        failure.hint(format!(
+            "`{}` continues with all databases",
+            command.command_line()
+        ))
+    })?;
 
     // Until the cordon, other pods may have been scheduled there.
     require_none(&command.remaining().await?, settings).map_err(|failure| {
-        let again = format!("when they can leave, run `{}` again", command.command_line());
-        let mut members = outline.databases.iter().flat_map(|database| &database.members);
-        let has_stopped = members.any(|one| matches!(one.way, Way::Stop | Way::Stopped) && one.objections.is_empty());
-        let start = format!("or start the stopped members with `{}`", kubectl("uncordon {}", &[node]));
-        if has_stopped { failure.hint(again).hint(start) } else { failure.hint(again) }
+        let again = format!(
+            "when they can leave, run `{}` again",
+            command.command_line()
+        );
+        let mut members = outline
+            .databases
+            .iter()
+            .flat_map(|database| &database.members);
+        let has_stopped = members
+            .any(|one| matches!(one.way, Way::Stop | Way::Stopped) && one.objections.is_empty());
+        let start = format!(
+            "or start the stopped members with `{}`",
+            kubectl("uncordon {}", &[node])
+        );
+        if has_stopped {
+            failure.hint(again).hint(start)
+        } else {
+            failure.hint(again)
+        }
     })?;
     command.report(&outline, started.elapsed())
 }
 
 fn require_none(remaining: &[String], settings: &plan::Drain) -> Result<(), Failure> {
-    let message = format!("{} is not drained: it keeps {}", settings.node, list(remaining));
-    if remaining.is_empty() { Ok(()) } else { Err(Failure::new(FailureKind::Refused, message)) }
+    let message = format!(
+        "{} is not drained: it keeps {}",
+        settings.node,
+        list(remaining)
+    );
+    if remaining.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::new(FailureKind::Refused, message))
+    }
 }
 
 /// One call of `drain`.
@@ -135,12 +178,24 @@ struct DrainCommand<'a> {
 
 impl DrainCommand<'_> {
     fn request(&self, overrides: Overrides) -> Drain {
-        Drain { node: self.settings.node.clone(), for_good: self.settings.for_good, overrides }
+        Drain {
+            node: self.settings.node.clone(),
+            for_good: self.settings.for_good,
+            overrides,
+        }
     }
 
     fn command_line(&self) -> String {
-        let for_good = if self.settings.for_good { " --for-good" } else { "" };
-        let namespace = if self.scope == Scope::All { String::new() } else { format!(" {}", self.scope_flag()) };
+        let for_good = if self.settings.for_good {
+            " --for-good"
+        } else {
+            ""
+        };
+        let namespace = if self.scope == Scope::All {
+            String::new()
+        } else {
+            format!(" {}", self.scope_flag())
+        };
         kubectl("stateful drain {}", &[&self.settings.node]) + for_good + &namespace
     }
 
@@ -154,14 +209,24 @@ impl DrainCommand<'_> {
     /// Reads the objects of all databases, or of those with a member on the node.
     async fn read_objects(&self, on_node: bool) -> Result<Snapshot, Failure> {
         let (change, node) = (&self.migrations.change, &self.settings.node);
-        let request =
-            ReadRequest { node: on_node.then(|| node.clone()), ..ReadRequest::objects_of(self.scope.clone()) };
-        let snapshot =
-            read_cluster(change.cluster, &request, Keep::Nothing, (change.context.now)(), &|_| ()).await?.snapshot;
+        let request = ReadRequest {
+            node: on_node.then(|| node.clone()),
+            ..ReadRequest::objects_of(self.scope.clone())
+        };
+        let snapshot = read_cluster(
+            change.cluster,
+            &request,
+            Keep::Nothing,
+            (change.context.now)(),
+            &|_| (),
+        )
+        .await?
+        .snapshot;
         match snapshot.gap(Resource::StatefulSets) {
-            Some(gap) => {
-                Err(Failure::new(FailureKind::Unreachable, format!("the members on {node} are unknown: {gap}")))
-            }
+            Some(gap) => Err(Failure::new(
+                FailureKind::Unreachable,
+                format!("the members on {node} are unknown: {gap}"),
+            )),
             None => Ok(snapshot),
         }
     }
@@ -170,10 +235,15 @@ impl DrainCommand<'_> {
     async fn resume_unfinished(&self) -> Result<(), Failure> {
         let change = &self.migrations.change;
         let snapshot = self.read_objects(false).await?;
-        let (namespace, location) =
-            (change.context.namespaces.journal_namespace(), change.args.journal_args.location());
+        let (namespace, location) = (
+            change.context.namespaces.journal_namespace(),
+            change.args.journal_args.location(),
+        );
         let mut found = Vec::new();
-        for sets in snapshot.workloads.chunk_by(|one, other| one.meta.namespace == other.meta.namespace) {
+        for sets in snapshot
+            .workloads
+            .chunk_by(|one, other| one.meta.namespace == other.meta.namespace)
+        {
             let references: Vec<WorkloadRef> = sets.iter().map(WorkloadRef::of).collect();
             match list_runs(change.cluster, &references, namespace.as_ref(), location).await {
                 Ok(runs) => found.extend(sets.iter().zip(runs)),
@@ -183,16 +253,29 @@ impl DrainCommand<'_> {
             }
         }
         for (set, runs) in found {
-            let Some(stored) = runs.unfinished() else { continue };
-            let is_own = |run: &&plan::Run| run.plan.drain().is_some_and(|drain| drain.node == self.settings.node);
-            let Some(run) = stored.run.as_ref().ok().filter(is_own) else { continue };
+            let Some(stored) = runs.unfinished() else {
+                continue;
+            };
+            let is_own = |run: &&plan::Run| {
+                run.plan
+                    .drain()
+                    .is_some_and(|drain| drain.node == self.settings.node)
+            };
+            let Some(run) = stored.run.as_ref().ok().filter(is_own) else {
+                continue;
+            };
             let mut journals = self.migrations.journals(set).await;
             journals.switch_to(&run.plan);
             journals.location = stored.location;
             // Otherwise the outline names the run as the reason why its members stay.
             if change.applies_changes() && change.require_named(run, false, &journals).is_ok() {
-                Box::pin(change.resume(run, (&self.migrations.request.overrides, None), &journals, self.interrupt))
-                    .await?;
+                Box::pin(change.resume(
+                    run,
+                    (&self.migrations.request.overrides, None),
+                    &journals,
+                    self.interrupt,
+                ))
+                .await?;
             }
         }
         Ok(())
@@ -202,16 +285,42 @@ impl DrainCommand<'_> {
     async fn outline(&self) -> Result<(Vec<Workload>, Outline), Failure> {
         let change = &self.migrations.change;
         let snapshot = self.read_objects(true).await?;
-        let sets: Vec<Workload> = snapshot.databases().into_iter().map(|sets| sets[0].clone()).collect();
-        let previews = stream::iter(&sets).map(|set| Box::pin(self.preview(set))).buffered(MAX_CONCURRENT_DATABASES);
-        let databases = previews.collect::<Vec<_>>().await.into_iter().collect::<Result<_, _>>()?;
-        let (node, cluster) = (self.settings.node.clone(), Some(change.cluster.display().clone()));
-        Ok((sets, Outline { node, cluster, for_good: self.settings.for_good, databases }))
+        let sets: Vec<Workload> = snapshot
+            .databases()
+            .into_iter()
+            .map(|sets| sets[0].clone())
+            .collect();
+        let previews = stream::iter(&sets)
+            .map(|set| Box::pin(self.preview(set)))
+            .buffered(MAX_CONCURRENT_DATABASES);
+        let databases = previews
+            .collect::<Vec<_>>()
+            .await
+            .into_iter()
+            .collect::<Result<_, _>>()?;
+        let (node, cluster) = (
+            self.settings.node.clone(),
+            Some(change.cluster.display().clone()),
+        );
+        Ok((
+            sets,
+            Outline {
+                node,
+                cluster,
+                for_good: self.settings.for_good,
+                databases,
+            },
+        ))
     }
 
     /// Plans the runs of one database. A member with a run that would be refused stays.
     async fn preview(&self, set: &Workload) -> Result<Database, Failure> {
-        let Migrations { change, criteria, request, .. } = &self.migrations;
+        let Migrations {
+            change,
+            criteria,
+            request,
+            ..
+        } = &self.migrations;
         let (input, request) = (self.input(set), self.request(request.overrides.clone()));
         let snapshot = input.read(change.context, change.cluster, criteria).await?;
         let mut members = departures(&input.any_situation(&snapshot, criteria)?, &request);
@@ -228,7 +337,9 @@ impl DrainCommand<'_> {
             };
             match planned {
                 Ok(own) => plans.extend(own),
-                Err(failure) if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) => {
+                Err(failure)
+                    if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) =>
+                {
                     departure.objections = objections_of(failure);
                 }
                 Err(failure) => return Err(failure),
@@ -236,18 +347,33 @@ impl DrainCommand<'_> {
         }
         if let Some(first) = plans.first() {
             let cordon = self.plan_cordon(&input, &snapshot)?;
-            let all = plans.iter().chain(&cordon).flat_map(|plan| plan.phases.clone());
-            change.check_permissions(&first.clone().with_phases(all), &journals).await?;
+            let all = plans
+                .iter()
+                .chain(&cordon)
+                .flat_map(|plan| plan.phases.clone());
+            change
+                .check_permissions(&first.clone().with_phases(all), &journals)
+                .await?;
             plans.splice(..0, change.plan_snapshots(first).await?);
         }
-        Ok(Database { namespace: set.meta.namespace.clone(), name: set.database_name().to_owned(), members, plans })
+        Ok(Database {
+            namespace: set.meta.namespace.clone(),
+            name: set.database_name().to_owned(),
+            members,
+            plans,
+        })
     }
 
     fn input(&self, set: &Workload) -> PlanInput {
-        PlanInput { attachments: self.settings.for_good, usage: self.settings.for_good, ..self.migrations.input(set) }
+        PlanInput {
+            attachments: self.settings.for_good,
+            usage: self.settings.for_good,
+            ..self.migrations.input(set)
+        }
     }
 
-    /// The plans for a member: its switchover if it needs one, and its departure as after that. Only the first one may run.
+    /// The plans for a member: its switchover if it needs one, and its departure as after that.
+    /// Only the first one may run.
     async fn plans(
         &self,
         input: &PlanInput,
@@ -255,43 +381,89 @@ impl DrainCommand<'_> {
         departure: &Departure,
         request: &Drain,
     ) -> Result<Vec<Plan>, Failure> {
-        let (Migrations { change, criteria, .. }, pod) = (&self.migrations, &departure.member);
+        let (
+            Migrations {
+                change, criteria, ..
+            },
+            pod,
+        ) = (&self.migrations, &departure.member);
         let situation = input.situation(snapshot, criteria)?;
-        let input = &PlanInput { name: situation.set_of(pod.as_str()).name(), ..input.clone() };
+        let input = &PlanInput {
+            name: situation.set_of(pod.as_str()).name(),
+            ..input.clone()
+        };
         let mut plans = Vec::new();
         if let Some(switchover) = &departure.switchover {
             let promote = request.switchover(pod);
-            plans.push(plan_promotion(change, (input, criteria), &promote, snapshot.clone(), &switchover.to).await?);
+            plans.push(
+                plan_promotion(
+                    change,
+                    (input, criteria),
+                    &promote,
+                    snapshot.clone(),
+                    &switchover.to,
+                )
+                .await?,
+            );
         }
         if departure.way == Way::Migrate {
-            let (overrides, is_demoted_first) = (request.overrides.clone(), departure.switchover.is_some());
-            let request = &Migrate { overrides, is_demoted_first, ..self.migrations.request.clone() };
-            plans.push(Member { request, ..self.migrations.member(input, pod) }.plan(snapshot).await?);
+            let (overrides, is_demoted_first) =
+                (request.overrides.clone(), departure.switchover.is_some());
+            let request = &Migrate {
+                overrides,
+                is_demoted_first,
+                ..self.migrations.request.clone()
+            };
+            plans.push(
+                Member {
+                    request,
+                    ..self.migrations.member(input, pod)
+                }
+                .plan(snapshot)
+                .await?,
+            );
         } else {
             let now = (change.context.now)();
             plans.extend(planner::evict(&situation, departure, (run_id(now), now)));
         }
-        plans.into_iter().map(|plan| change.complete(plan)).collect()
+        plans
+            .into_iter()
+            .map(|plan| change.complete(plan))
+            .collect()
     }
 
     fn plan_cordon(&self, input: &PlanInput, snapshot: &Snapshot) -> Result<Option<Plan>, Failure> {
-        let (situation, now) =
-            (input.situation(snapshot, &self.migrations.criteria)?, (self.migrations.change.context.now)());
-        Ok(planner::cordon(&situation, &self.settings.node, (run_id(now), now)))
+        let (situation, now) = (
+            input.situation(snapshot, &self.migrations.criteria)?,
+            (self.migrations.change.context.now)(),
+        );
+        Ok(planner::cordon(
+            &situation,
+            &self.settings.node,
+            (run_id(now), now),
+        ))
     }
 
     /// A database that fails takes no part in the later stages, and does not hold up the others.
     async fn run_stages(&self, databases: &mut Vec<Confirmed<'_>>) -> Result<(), Failure> {
         let (change, mut failures) = (&self.migrations.change, Vec::new());
         // A migration taints nodes, which would keep the members of other databases from starting.
-        let evictions = if self.settings.for_good { 1 } else { MAX_CONCURRENT_DATABASES };
-        for (stage, width) in
-            [(Stage::Switchovers, MAX_CONCURRENT_DATABASES), (Stage::Cordon, 1), (Stage::Evictions, evictions)]
-        {
+        let evictions = if self.settings.for_good {
+            1
+        } else {
+            MAX_CONCURRENT_DATABASES
+        };
+        for (stage, width) in [
+            (Stage::Switchovers, MAX_CONCURRENT_DATABASES),
+            (Stage::Cordon, 1),
+            (Stage::Evictions, evictions),
+        ] {
             let runs = stream::iter(std::mem::take(databases)).map(async |mut database| {
                 database.stage = stage;
                 let journals = &mut self.migrations.journals(database.set).await;
-                Box::pin(change.drive(&mut database, journals, self.interrupt)).await.map(|()| database)
+                Box::pin(change.drive(&mut database, journals, self.interrupt))
+                    .await
+                    .map(|()| database)
             });
             for result in runs.buffer_unordered(width).collect::<Vec<_>>().await {
                 match result {
@@ -305,23 +477,35 @@ impl DrainCommand<'_> {
         }
         failures.dedup();
         let last = failures.pop();
-        for Failure { message, details, hints, .. } in failures {
+        for Failure {
+            message,
+            details,
+            hints,
+            ..
+        } in failures
+        {
             change.context.ui.error(&message);
             change.context.ui.print_stderr(&details);
             for hint in &hints {
                 change.context.ui.hint(hint);
             }
         }
-        let interrupted = self.interrupt.is_requested().then(|| Failure::new(FailureKind::Interrupted, "interrupted"));
+        let interrupted = self
+            .interrupt
+            .is_requested()
+            .then(|| Failure::new(FailureKind::Interrupted, "interrupted"));
         last.or(interrupted).map_or(Ok(()), Err)
     }
 
-    /// The members that still have a pod on the node, or their data if that must leave: "db-0 in shop".
+    /// The members that still have a pod on the node, or their data if that must leave: "db-0 in
+    /// shop".
     async fn remaining(&self) -> Result<Vec<String>, Failure> {
         let snapshot = self.read_objects(true).await?;
         let members = crate::analyze::members_on(&snapshot, &self.settings.node).into_iter();
         let remaining = members.filter(|(_, pod)| pod.node.is_some() || self.settings.for_good);
-        Ok(remaining.map(|(_, pod)| format!("{} in {}", pod.meta.name, pod.meta.namespace)).collect())
+        Ok(remaining
+            .map(|(_, pod)| format!("{} in {}", pod.meta.name, pod.meta.namespace))
+            .collect())
     }
 
     fn report(&self, outline: &Outline, took: Duration) -> Result<(), Failure> {
@@ -331,9 +515,16 @@ impl DrainCommand<'_> {
             (Scope::All, true) => "is free of members and their data".to_owned(),
             (Scope::All, false) => "is ready for maintenance".to_owned(),
         };
-        change.report_completed(&format!("{node} {state} ({})", phrase::duration(took.as_secs())), &[])?;
+        change.report_completed(
+            &format!("{node} {state} ({})", phrase::duration(took.as_secs())),
+            &[],
+        )?;
         let ui = &change.context.ui;
-        ui.print_stderr(&view::next_steps(outline, &self.scope_flag(), &ui.stderr_screen()));
+        ui.print_stderr(&view::next_steps(
+            outline,
+            &self.scope_flag(),
+            &ui.stderr_screen(),
+        ));
         Ok(())
     }
 }
@@ -345,7 +536,14 @@ fn objections_of(failure: Failure) -> Vec<Objection> {
     }
     let objection = Rule::Condition.permanent(failure.cause.map_or(failure.message, String::from));
     let objection = objection.limit("each run of a drain must be able to start");
-    vec![failure.hints.into_iter().next().into_iter().fold(objection, Objection::hint)]
+    vec![
+        failure
+            .hints
+            .into_iter()
+            .next()
+            .into_iter()
+            .fold(objection, Objection::hint),
+    ]
 }
 
 /// All databases finish a stage before the next one begins.
@@ -369,17 +567,34 @@ struct Confirmed<'a> {
 }
 
 impl<'a> Confirmed<'a> {
-    fn new(command: &'a DrainCommand<'a>, set: &'a Workload, database: &Database, consent: Consent) -> Self {
+    fn new(
+        command: &'a DrainCommand<'a>,
+        set: &'a Workload,
+        database: &Database,
+        consent: Consent,
+    ) -> Self {
         let of_members = database.members.iter().flat_map(|member| &member.accepted);
-        let accepted = of_members.chain(database.plans.iter().flat_map(|plan| &plan.accepted)).cloned().collect();
+        let accepted = of_members
+            .chain(database.plans.iter().flat_map(|plan| &plan.accepted))
+            .cloned()
+            .collect();
         let request = command.request(Overrides::Shown(accepted));
-        Self { command, set, request, shown: database.plans.clone(), consent, stage: Stage::Switchovers }
+        Self {
+            command,
+            set,
+            request,
+            shown: database.plans.clone(),
+            consent,
+            stage: Stage::Switchovers,
+        }
     }
 
     /// Whether a plan that was shown belongs to the current stage.
     fn is_due(&self, shown: &Plan) -> bool {
         match self.stage {
-            Stage::Switchovers => shown.goal.new_primary().is_some() || shown.goal == Goal::Snapshot,
+            Stage::Switchovers => {
+                shown.goal.new_primary().is_some() || shown.goal == Goal::Snapshot
+            }
             Stage::Cordon => false,
             Stage::Evictions => matches!(shown.goal, Goal::Evict { .. } | Goal::Migrate { .. }),
         }
@@ -387,11 +602,19 @@ impl<'a> Confirmed<'a> {
 
     /// Plans the next run of the stage from the current state.
     async fn plan(&self) -> Result<Option<Plan>, Failure> {
-        let (command, Migrations { change, criteria, .. }) = (self.command, &self.command.migrations);
+        let (
+            command,
+            Migrations {
+                change, criteria, ..
+            },
+        ) = (self.command, &self.command.migrations);
         let input = command.input(self.set);
         if self.stage == Stage::Cordon {
             // A migration cordons only after its copy, which needs a pod on the node.
-            let is_needed = self.shown.iter().any(|plan| matches!(plan.goal, Goal::Evict { .. }));
+            let is_needed = self
+                .shown
+                .iter()
+                .any(|plan| matches!(plan.goal, Goal::Evict { .. }));
             if !is_needed || command.settings.for_good {
                 return Ok(None);
             }
@@ -406,8 +629,12 @@ impl<'a> Confirmed<'a> {
             Stage::Cordon | Stage::Evictions => one.way != Way::Stopped,
         });
         members.sort_by_key(|one| !one.objections.is_empty());
-        let Some(next) = members.first() else { return Ok(None) };
-        if self.stage == Stage::Cordon || matches!(next.way, Way::Stop | Way::Move) && self.stage == Stage::Evictions {
+        let Some(next) = members.first() else {
+            return Ok(None);
+        };
+        if self.stage == Stage::Cordon
+            || matches!(next.way, Way::Stop | Way::Move) && self.stage == Stage::Evictions
+        {
             let cordon = command.plan_cordon(&input, &snapshot)?;
             if cordon.is_some() || self.stage == Stage::Cordon {
                 return Ok(cordon);
@@ -415,13 +642,22 @@ impl<'a> Confirmed<'a> {
         }
         if !next.objections.is_empty() {
             let operation = format!("{}, {}", situation.display(), next.member);
-            return Err(change.refusal_failure(&Refusal { operation, objections: next.objections.clone() }));
+            return Err(change.refusal_failure(&Refusal {
+                operation,
+                objections: next.objections.clone(),
+            }));
         }
-        Ok(Box::pin(command.plans(&input, &snapshot, next, &self.request)).await?.into_iter().next())
+        Ok(
+            Box::pin(command.plans(&input, &snapshot, next, &self.request))
+                .await?
+                .into_iter()
+                .next(),
+        )
     }
 }
 
-/// Whether the confirmation of `shown` covers a plan. The candidate may be another one by now, and so may the member after an exchange.
+/// Whether the confirmation of `shown` covers a plan. The candidate may be another one by now, and
+/// so may the member after an exchange.
 fn is_covered_by(plan: &Plan, shown: &Plan) -> bool {
     let is_same_kind = match (&plan.goal, &shown.goal) {
         (Goal::Evict { moves, .. }, Goal::Evict { moves: planned, .. }) => moves >= planned,
@@ -429,32 +665,53 @@ fn is_covered_by(plan: &Plan, shown: &Plan) -> bool {
     };
     is_same_kind
         && shown.statefulsets().any(|set| *set == plan.workload)
-        && plan.confirmations.iter().all(|word| shown.confirmations.contains(word))
+        && plan
+            .confirmations
+            .iter()
+            .all(|word| shown.confirmations.contains(word))
 }
 
 impl Runs for Confirmed<'_> {
     async fn next(&mut self, _: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
-        let snapshots = self.shown.first().filter(|plan| plan.goal == Goal::Snapshot).cloned();
-        let planned =
-            if snapshots.is_some() { Ok(snapshots) } else { unless_interrupted(interrupt, self.plan()).await };
+        let snapshots = self
+            .shown
+            .first()
+            .filter(|plan| plan.goal == Goal::Snapshot)
+            .cloned();
+        let planned = if snapshots.is_some() {
+            Ok(snapshots)
+        } else {
+            unless_interrupted(interrupt, self.plan()).await
+        };
         let plan = match planned {
             Ok(Some(plan)) => plan,
             Ok(None) => return Ok(Next::Done),
             // An old primary is ready only a moment after its switchover.
             Err(refusal) if refusal.kind == FailureKind::Refused => {
-                return Ok(Next::Wait { refusal, timeout: SETTLE_TIME });
+                return Ok(Next::Wait {
+                    refusal,
+                    timeout: SETTLE_TIME,
+                });
             }
             Err(failure) => return Err(failure),
         };
         if !matches!(plan.goal, Goal::Cordon { .. }) {
-            let Some(position) = self.shown.iter().position(|shown| is_covered_by(&plan, shown)) else {
-                let why =
-                    format!("the cluster has changed, and the next action is not in the confirmed plan: {}", plan.goal);
+            let Some(position) = self
+                .shown
+                .iter()
+                .position(|shown| is_covered_by(&plan, shown))
+            else {
+                let why = format!(
+                    "the cluster has changed, and the next action is not in the confirmed plan: {}",
+                    plan.goal
+                );
                 return Err(Failure::refused(why));
             };
             self.shown.remove(position);
         }
         let part_of = Some(Sequence::Drain(self.command.settings.clone()));
-        Ok(Next::Run(Box::new(Plan { part_of, ..plan }.approve(self.consent))))
+        Ok(Next::Run(Box::new(
+            Plan { part_of, ..plan }.approve(self.consent),
+        )))
     }
 }

@@ -45,7 +45,10 @@ impl EngineArgs {
 
     /// The criteria of the analysis.
     pub(super) fn criteria(&self, max_lag_bytes: u64) -> Criteria {
-        Criteria { max_lag_bytes, engine: self.engine.clone() }
+        Criteria {
+            max_lag_bytes,
+            engine: self.engine.clone(),
+        }
     }
 }
 
@@ -64,7 +67,8 @@ pub struct ProbeArgs {
 }
 
 impl ProbeArgs {
-    /// Decides whether databases are queried. `skip_reason` is the reason why the command does not do so by default.
+    /// Decides whether databases are queried. `skip_reason` is the reason why the command does not
+    /// do so by default.
     pub fn probing(&self, skip_reason: Option<&str>) -> Probing {
         match skip_reason {
             _ if self.no_probe => Probing::No("not queried (--no-probe)".to_owned()),

@@ -1,4 +1,5 @@
-//! `exec`: the engine's own client in a member. kubectl provides the terminal: raw mode, resizing, signals and the exit code.
+//! `exec`: the engine's own client in a member. kubectl provides the terminal: raw mode, resizing,
+//! signals and the exit code.
 
 use std::io;
 use std::process::Command;
@@ -50,33 +51,67 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         words => (parse_single_name(words)?, None),
     };
     if named.is_some() && args.replica {
-        return Err(Failure::new(FailureKind::Usage, "pass either a pod or --replica"));
+        return Err(Failure::new(
+            FailureKind::Usage,
+            "pass either a pod or --replica",
+        ));
     }
-    let input = PlanInput { usage: false, ..args.engine.plan_input(&name) };
+    let input = PlanInput {
+        usage: false,
+        ..args.engine.plan_input(&name)
+    };
     let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);
     let snapshot = input.read(context, cluster, &criteria).await?;
     let situation = input.any_situation(&snapshot, &criteria)?;
     let namespace = situation.namespace();
 
-    let choose = if args.replica { session::replica } else { session::primary };
-    let pod = named.map_or_else(|| choose(&situation), Ok).map_err(|why| {
-        let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
-        Failure::new(FailureKind::Refused, why).hint(format!("pass a pod instead; `{status}` lists them"))
-    })?;
-    let Session { role, container, argv: remote } =
-        session::open(&situation, &pod, &args.command).ok_or_else(|| {
-            Failure::new(FailureKind::Usage, format!("no interactive client is known for {}", situation.display()))
-                .hint(format!("pass a program: `{}`", kubectl("stateful exec {} -n {} -- COMMAND", &[&pod, namespace])))
+    let choose = if args.replica {
+        session::replica
+    } else {
+        session::primary
+    };
+    let pod = named
+        .map_or_else(|| choose(&situation), Ok)
+        .map_err(|why| {
+            let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
+            Failure::new(FailureKind::Refused, why)
+                .hint(format!("pass a pod instead; `{status}` lists them"))
         })?;
+    let Session {
+        role,
+        container,
+        argv: remote,
+    } = session::open(&situation, &pod, &args.command).ok_or_else(|| {
+        Failure::new(
+            FailureKind::Usage,
+            format!("no interactive client is known for {}", situation.display()),
+        )
+        .hint(format!(
+            "pass a program: `{}`",
+            kubectl("stateful exec {} -n {} -- COMMAND", &[&pod, namespace])
+        ))
+    })?;
     let role = role.map_or("role unknown", Role::word);
-    context.ui.status(&format!("{pod} ({role}) in namespace {namespace}, {}", cluster.display()));
+    context.ui.status(&format!(
+        "{pod} ({role}) in namespace {namespace}, {}",
+        cluster.display()
+    ));
 
     let mut command = Command::new("kubectl");
-    command.args(["exec", "--stdin"]).args(context.ui.is_interactive().then_some("--tty"));
+    command
+        .args(["exec", "--stdin"])
+        .args(context.ui.is_interactive().then_some("--tty"));
     command.args(context.connect.kubectl_flags());
-    command.args([format!("--namespace={namespace}"), format!("--container={container}"), format!("pod/{pod}")]);
+    command.args([
+        format!("--namespace={namespace}"),
+        format!("--container={container}"),
+        format!("pod/{pod}"),
+    ]);
     let error = replace_process(command.arg("--").args(remote));
-    Err(Failure::new(FailureKind::Unexpected, format!("cannot start kubectl: {error}")))
+    Err(Failure::new(
+        FailureKind::Unexpected,
+        format!("cannot start kubectl: {error}"),
+    ))
 }
 
 #[cfg(unix)]

@@ -50,7 +50,12 @@ impl Context {
         workload: WorkloadRef,
         journal_args: &JournalArgs,
     ) -> Journals<'c> {
-        self.journals_as(current_author(cluster).await, cluster, workload, journal_args)
+        self.journals_as(
+            current_author(cluster).await,
+            cluster,
+            workload,
+            journal_args,
+        )
     }
 
     /// Opens the journals of a StatefulSet for a user whose name is known already.
@@ -77,21 +82,31 @@ impl Context {
 /// The user and process that run this command: `alice@laptop pid 4242`.
 pub(super) async fn current_author(cluster: &Cluster) -> String {
     // API servers before 1.28 do not return the name of the user.
-    let local = || ["USER", "USERNAME"].iter().find_map(|name| std::env::var(name).ok()).unwrap_or_default();
+    let local = || {
+        ["USER", "USERNAME"]
+            .iter()
+            .find_map(|name| std::env::var(name).ok())
+            .unwrap_or_default()
+    };
     let user = cluster.user().await.unwrap_or_else(|_| local());
     format!("{user}@{} pid {}", hostname(), std::process::id())
 }
 
 /// The host name of this machine.
 fn hostname() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok().map(|name| name.trim().to_owned());
-    name.or_else(|| std::env::var("COMPUTERNAME").ok()).unwrap_or_else(|| "this machine".to_owned())
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
+        .ok()
+        .map(|name| name.trim().to_owned());
+    name.or_else(|| std::env::var("COMPUTERNAME").ok())
+        .unwrap_or_else(|| "this machine".to_owned())
 }
 
 /// Warns if some journals could not be read.
 pub(super) fn warn_unreadable_journals(ui: &Ui, why: Option<&str>) {
     if let Some(why) = why {
-        ui.warn(&format!("only the journals on this machine were read: {why}"));
+        ui.warn(&format!(
+            "only the journals on this machine were read: {why}"
+        ));
     }
 }
 
@@ -106,21 +121,38 @@ pub(super) fn with_recovery_hints(
         return failure.hint(undo_hint(workload, location));
     }
     // Neither an undo nor a run past its point of no return can be undone.
-    let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
+    let can_be_undone =
+        run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
     let alternative = match run {
         Some(run) if can_be_undone && run.has_nothing_to_revert() => {
-            format!("or end it here with `{}`; nothing can be reverted", command("undo", workload, location))
+            format!(
+                "or end it here with `{}`; nothing can be reverted",
+                command("undo", workload, location)
+            )
         }
         Some(run) if can_be_undone && run.has_started_point_of_no_return() => {
-            format!("only if the point of no return has not taken effect, {}", undo_hint(workload, location))
+            format!(
+                "only if the point of no return has not taken effect, {}",
+                undo_hint(workload, location)
+            )
         }
         _ if can_be_undone => undo_hint(workload, location),
         _ => abandon_hint(workload, location),
     };
-    let failure = failure.hint(resume_hint(workload, location)).hint(alternative);
+    let failure = failure
+        .hint(resume_hint(workload, location))
+        .hint(alternative);
     // The cause may be permanent.
-    let was_resumed = run.is_some_and(|run| run.entries.iter().any(|entry| entry.event == JournalEvent::Resumed));
-    if can_be_undone && was_resumed { failure.hint(abandon_hint(workload, location)) } else { failure }
+    let was_resumed = run.is_some_and(|run| {
+        run.entries
+            .iter()
+            .any(|entry| entry.event == JournalEvent::Resumed)
+    });
+    if can_be_undone && was_resumed {
+        failure.hint(abandon_hint(workload, location))
+    } else {
+        failure
+    }
 }
 
 /// The hint for continuing a run.
@@ -135,26 +167,39 @@ pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> St
 
 /// The hint for closing a run that can be neither continued nor undone.
 pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("or abandon its remaining steps with `{}`", command("undo --abandon", workload, location))
+    format!(
+        "or abandon its remaining steps with `{}`",
+        command("undo --abandon", workload, location)
+    )
 }
 
 fn command(subcommand: &str, workload: &WorkloadRef, location: JournalLocation) -> String {
-    let local = if location == JournalLocation::Local { " --journal local" } else { "" };
-    kubectl(&format!("stateful {subcommand} {{}} -n {{}}{local}"), &[&workload.name, &workload.namespace])
+    let local = if location == JournalLocation::Local {
+        " --journal local"
+    } else {
+        ""
+    };
+    kubectl(
+        &format!("stateful {subcommand} {{}} -n {{}}{local}"),
+        &[&workload.name, &workload.namespace],
+    )
 }
 
 /// Converts an error of the journal.
 pub(super) fn journal_failure(error: &JournalError) -> Failure {
     match error {
-        JournalError::Locked { .. } | JournalError::TakenOver => Failure::new(FailureKind::Locked, error.to_string())
-            .hint("wait until it ends, or pass --take-over if its process has died"),
-        JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => Failure::from(error.clone()).hint(LOCAL_HINT),
+        JournalError::Locked { .. } | JournalError::TakenOver => {
+            Failure::new(FailureKind::Locked, error.to_string())
+                .hint("wait until it ends, or pass --take-over if its process has died")
+        }
+        JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => {
+            Failure::from(error.clone()).hint(LOCAL_HINT)
+        }
         JournalError::Cluster(error) => Failure::from(error.clone()),
         JournalError::Suspended => Failure::new(FailureKind::Refused, error.to_string()),
         JournalError::TooLarge(_) => Failure::new(FailureKind::Refused, error.to_string())
             .hint("keep the journal only on this machine: --journal local"),
-        JournalError::Disk { .. } => {
-            Failure::new(FailureKind::Unreachable, error.to_string()).hint("set XDG_STATE_HOME to another directory")
-        }
+        JournalError::Disk { .. } => Failure::new(FailureKind::Unreachable, error.to_string())
+            .hint("set XDG_STATE_HOME to another directory"),
     }
 }

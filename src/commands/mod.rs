@@ -111,7 +111,10 @@ impl Command {
     /// # Errors
     /// If the command fails; the failure has the exit code.
     pub async fn run(self, context: &Context) -> Result<(), Failure> {
-        let for_scripts = self.change_args().filter(|args| args.data_format().is_some()).cloned();
+        let for_scripts = self
+            .change_args()
+            .filter(|args| args.data_format().is_some())
+            .cloned();
         let result = self.dispatch(context).await;
         if let Some(args) = for_scripts {
             context.print_result(result.as_ref().err(), args.is_dry_run());
@@ -133,7 +136,11 @@ impl Command {
             Self::Rollout(args) => &args.args.rolling.plan.change,
             Self::Resume(args) => &args.args.change,
             Self::Undo(args) => &args.args.change,
-            Self::Status(_) | Self::Report(_) | Self::History(_) | Self::Exec(_) | Self::Completion(_) => {
+            Self::Status(_)
+            | Self::Report(_)
+            | Self::History(_)
+            | Self::Exec(_)
+            | Self::Completion(_) => {
                 return None;
             }
         })

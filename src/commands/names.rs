@@ -1,4 +1,5 @@
-//! What a user means by a name: a StatefulSet or its database, else the database of a pod, else that of a Helm release.
+//! What a user means by a name: a StatefulSet or its database, else the database of a pod, else
+//! that of a Helm release.
 
 use itertools::Itertools;
 
@@ -11,15 +12,28 @@ use crate::model::{PodName, Workload, WorkloadName};
 use crate::phrase;
 
 /// The databases that a name stands for if none has it, and whether it is that of a member.
-pub(super) fn other_meanings(sets: &[Workload], name: &WorkloadName) -> (Vec<WorkloadName>, Option<PodName>) {
+pub(super) fn other_meanings(
+    sets: &[Workload],
+    name: &WorkloadName,
+) -> (Vec<WorkloadName>, Option<PodName>) {
     if let Some(set) = sets.iter().find(|set| set.has_member(name.as_str())) {
         return (vec![set.name()], Some(name.as_str().into()));
     }
-    let of_release = sets.iter().filter(|set| set.release() == Some(name.as_str()));
-    (of_release.map(Workload::database_name).unique().map(WorkloadName::from).collect(), None)
+    let of_release = sets
+        .iter()
+        .filter(|set| set.release() == Some(name.as_str()));
+    (
+        of_release
+            .map(Workload::database_name)
+            .unique()
+            .map(WorkloadName::from)
+            .collect(),
+        None,
+    )
 }
 
-/// Finds the one database that the arguments name, and the member if they name a pod. An unknown name is returned as it is.
+/// Finds the one database that the arguments name, and the member if they name a pod. An unknown
+/// name is returned as it is.
 pub(super) async fn find_one(
     words: &[String],
     context: &Context,
@@ -28,7 +42,10 @@ pub(super) async fn find_one(
     let name = parse_single_name(words)?;
     let (mut names, member) = find(&words[0], name.clone(), context, cluster).await?;
     if names.len() > 1 {
-        let message = format!("Helm release {name} has several databases: {}", phrase::list(&names));
+        let message = format!(
+            "Helm release {name} has several databases: {}",
+            phrase::list(&names)
+        );
         return Err(Failure::new(FailureKind::Usage, message).hint("specify one of them"));
     }
     Ok((names.remove(0), member))
@@ -66,17 +83,31 @@ async fn find(
     let sets = read_statefulsets(cluster, &scope).await?.workloads;
     let (names, member) = other_meanings(&sets, &name);
     if is_pod {
-        let unknown = || Failure::new(FailureKind::Usage, format!("{word} is not a pod of a StatefulSet"));
+        let unknown = || {
+            Failure::new(
+                FailureKind::Usage,
+                format!("{word} is not a pod of a StatefulSet"),
+            )
+        };
         return Ok((names, Some(member.ok_or_else(unknown)?)));
     }
     // A StatefulSet keeps its name while a run recreates it.
     let is_literal = names.is_empty()
         || sets.iter().any(|set| set.is_called(&name))
-        || context.deleted_by_runs(cluster, &scope).await.iter().any(|set| set.name == name);
-    Ok(if is_literal { (vec![name], None) } else { (names, member) })
+        || context
+            .deleted_by_runs(cluster, &scope)
+            .await
+            .iter()
+            .any(|set| set.name == name);
+    Ok(if is_literal {
+        (vec![name], None)
+    } else {
+        (names, member)
+    })
 }
 
-/// Adds to the failure for an unknown name the other namespaces that have it. Many users may not list them, which is only logged.
+/// Adds to the failure for an unknown name the other namespaces that have it. Many users may not
+/// list them, which is only logged.
 pub(super) async fn look_elsewhere(
     missing: Failure,
     name: &WorkloadName,
@@ -84,17 +115,32 @@ pub(super) async fn look_elsewhere(
     cluster: &Cluster,
 ) -> Failure {
     let all = read_statefulsets(cluster, &Scope::All).await;
-    let all = all.inspect_err(|why| context.ui.detail(&format!("other namespaces are unknown ({why})")));
-    let (sets, own) = (all.unwrap_or_default().workloads, context.namespaces.scope(cluster));
+    let all = all.inspect_err(|why| {
+        context
+            .ui
+            .detail(&format!("other namespaces are unknown ({why})"))
+    });
+    let (sets, own) = (
+        all.unwrap_or_default().workloads,
+        context.namespaces.scope(cluster),
+    );
     let is_meant = |set: &&Workload| {
         !own.covers(&set.meta.namespace)
-            && (set.is_called(name) || !other_meanings(std::slice::from_ref(set), name).0.is_empty())
+            && (set.is_called(name)
+                || !other_meanings(std::slice::from_ref(set), name).0.is_empty())
     };
-    match &sets.iter().filter(is_meant).map(|set| &set.meta.namespace).unique().collect_vec()[..] {
+    match &sets
+        .iter()
+        .filter(is_meant)
+        .map(|set| &set.meta.namespace)
+        .unique()
+        .collect_vec()[..]
+    {
         [] => missing,
         [one] => missing.hint(format!("{name} is in namespace {one}: pass `-n {one}`")),
-        several => {
-            missing.hint(format!("{name} is in {} other namespaces: `kubectl stateful status -A`", several.len()))
-        }
+        several => missing.hint(format!(
+            "{name} is in {} other namespaces: `kubectl stateful status -A`",
+            several.len()
+        )),
     }
 }

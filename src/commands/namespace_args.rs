@@ -15,7 +15,8 @@ pub struct NamespaceArgs {
     /// Select all namespaces (`status`, `report` and `drain` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
-    /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot write; all users must pass the same one
+    /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot
+    /// write; all users must pass the same one
     #[arg(long, global = true, value_name = "NAME", env = "KUBECTL_STATEFUL_JOURNAL_NAMESPACE", hide_env_values = true, value_parser = parse_namespace)]
     journal_namespace: Option<String>,
 }
@@ -29,18 +30,25 @@ impl NamespaceArgs {
         if names.is_empty() || !self.all_namespaces {
             return Ok(());
         }
-        Err(Failure::new(FailureKind::Usage, "a StatefulSet cannot be selected by name across all namespaces")
-            .hint("pass its namespace with -n, or omit the name"))
+        Err(Failure::new(
+            FailureKind::Usage,
+            "a StatefulSet cannot be selected by name across all namespaces",
+        )
+        .hint("pass its namespace with -n, or omit the name"))
     }
 
-    /// The namespace given with `-n`. Like kubectl, ignores an empty one, as from an unset variable.
+    /// The namespace given with `-n`. Like kubectl, ignores an empty one, as from an unset
+    /// variable.
     pub(super) fn explicit_namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|name| !name.is_empty())
     }
 
     /// The namespace for journals, if one was given.
     pub fn journal_namespace(&self) -> Option<Namespace> {
-        self.journal_namespace.as_deref().filter(|name| !name.is_empty()).map(Namespace::from)
+        self.journal_namespace
+            .as_deref()
+            .filter(|name| !name.is_empty())
+            .map(Namespace::from)
     }
 
     /// The namespaces to read: from the flags, or from the kubeconfig context.
@@ -48,12 +56,17 @@ impl NamespaceArgs {
         if self.all_namespaces {
             return Scope::All;
         }
-        Scope::One(self.explicit_namespace().unwrap_or_else(|| cluster.default_namespace()).into())
+        Scope::One(
+            self.explicit_namespace()
+                .unwrap_or_else(|| cluster.default_namespace())
+                .into(),
+        )
     }
 
     /// The namespaces to read from a file, or on a node: all of them, unless one is given.
     pub fn widest_scope(&self) -> Scope {
-        self.explicit_namespace().map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
+        self.explicit_namespace()
+            .map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
     }
 }
 
@@ -74,7 +87,8 @@ pub(super) const KINDS: [&str; 4] = ["sts", "statefulset", "statefulsets", "stat
 /// # Errors
 /// If another kind is given, or a name is not valid.
 pub fn parse_names(args: &[String]) -> Result<Vec<WorkloadName>, Failure> {
-    // `status sts db`, as in `kubectl get sts db`. A StatefulSet with the name `sts` is selected as sts/sts.
+    // `status sts db`, as in `kubectl get sts db`. A StatefulSet with the name `sts` is selected as
+    // sts/sts.
     let args = match args {
         [kind, names @ ..] if KINDS.contains(&kind.as_str()) => names,
         all => all,
@@ -96,18 +110,31 @@ pub(super) fn parse_single_name(args: &[String]) -> Result<WorkloadName, Failure
 fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
     let name = match word.split_once('/') {
         None => word,
-        Some((kind, name)) if ["database", "pod"].contains(&kind) || KINDS.contains(&kind.to_lowercase().as_str()) => {
+        Some((kind, name))
+            if ["database", "pod"].contains(&kind)
+                || KINDS.contains(&kind.to_lowercase().as_str()) =>
+        {
             name
         }
         Some((kind, name)) => {
-            return Err(Failure::new(FailureKind::Usage, format!("{kind}/{name} is not a StatefulSet"))
-                .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));
+            return Err(Failure::new(
+                FailureKind::Usage,
+                format!("{kind}/{name} is not a StatefulSet"),
+            )
+            .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));
         }
     };
-    let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
+    let is_valid = |byte: u8| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.'
+    };
     if name.is_empty() || name.len() > 253 || !name.bytes().all(is_valid) {
-        return Err(Failure::new(FailureKind::Usage, format!("`{word}` is not a valid name of a StatefulSet")).hint(
-            "valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful status` lists them",
+        return Err(Failure::new(
+            FailureKind::Usage,
+            format!("`{word}` is not a valid name of a StatefulSet"),
+        )
+        .hint(
+            "valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful \
+             status` lists them",
         ));
     }
     Ok(name.into())
@@ -126,16 +153,28 @@ mod tests {
 
     #[test]
     fn names_are_parsed_like_in_kubectl() {
-        for args in [&["db"][..], &["sts/db"], &["statefulset/db"], &["statefulset.apps/db"], &["sts", "db"]] {
+        for args in [
+            &["db"][..],
+            &["sts/db"],
+            &["statefulset/db"],
+            &["statefulset.apps/db"],
+            &["sts", "db"],
+        ] {
             assert_eq!(names(args), Ok(vec!["db".to_owned()]), "{args:?}");
         }
-        assert_eq!(names(&["db", "sts/es"]), Ok(vec!["db".to_owned(), "es".to_owned()]));
+        assert_eq!(
+            names(&["db", "sts/es"]),
+            Ok(vec!["db".to_owned(), "es".to_owned()])
+        );
         assert_eq!(names(&["sts"]), Ok(vec![]));
     }
 
     #[test]
     fn other_kinds_and_invalid_names_are_refused() {
-        assert_eq!(names(&["deploy/web"]), Err("deploy/web is not a StatefulSet".to_owned()));
+        assert_eq!(
+            names(&["deploy/web"]),
+            Err("deploy/web is not a StatefulSet".to_owned())
+        );
         for bad in ["", "sts/", "DB", "a b", "db\u{1b}[31m", "../x"] {
             assert!(names(&[bad]).is_err(), "{bad:?}");
         }

@@ -11,12 +11,15 @@ use super::names::{find_one, look_elsewhere};
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
-    Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part, read_statefulsets,
+    Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part,
+    read_statefulsets,
 };
 use crate::execute::PROBE_TIMEOUT;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
-use crate::model::{DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName};
+use crate::model::{
+    DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
+};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Plan, RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
@@ -40,7 +43,14 @@ impl PlanArgs {
     /// The change that a plan is made for.
     pub(super) fn change<'a>(&'a self, context: &'a Context, cluster: &'a Cluster) -> Change<'a> {
         let (unverified, probe_timeout) = (self.unverified, self.engine.probe_timeout());
-        Change { context, cluster, args: &self.change, unverified, probe_timeout, snapshot: self.snapshot }
+        Change {
+            context,
+            cluster,
+            args: &self.change,
+            unverified,
+            probe_timeout,
+            snapshot: self.snapshot,
+        }
     }
 }
 
@@ -100,16 +110,23 @@ impl PlanInput {
         let progress = context.ui.progress("reading objects from the API server");
         let report_progress = |message: &str| progress.set(message);
         let now = (context.now)();
-        let mut collected = match read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await {
-            Err(missing @ ClusterError::NotFound(_)) if self.namespace.is_none() => {
-                return Err(look_elsewhere(missing.into(), &self.name, context, cluster).await);
-            }
-            collected => collected?,
-        };
+        let mut collected =
+            match read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await {
+                Err(missing @ ClusterError::NotFound(_)) if self.namespace.is_none() => {
+                    return Err(look_elsewhere(missing.into(), &self.name, context, cluster).await);
+                }
+                collected => collected?,
+            };
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
-        if collected.snapshot.probes.iter().any(|probe| probe.obstacle == Some(Obstacle::Forbidden)) {
-            let message = "missing permission to create pods/exec, so the members cannot be queried";
+        if collected
+            .snapshot
+            .probes
+            .iter()
+            .any(|probe| probe.obstacle == Some(Obstacle::Forbidden))
+        {
+            let message =
+                "missing permission to create pods/exec, so the members cannot be queried";
             return Err(Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT));
         }
         Ok(collected)
@@ -124,14 +141,28 @@ impl PlanInput {
         earlier: &Snapshot,
     ) -> Result<Snapshot, Failure> {
         let names = earlier.workloads.iter().map(Workload::name).collect();
-        let request = ReadRequest { names, ..self.request(context, cluster, criteria)? };
-        let reads = RequiredReads { pods: true, ..RequiredReads::default() };
+        let request = ReadRequest {
+            names,
+            ..self.request(context, cluster, criteria)?
+        };
+        let reads = RequiredReads {
+            pods: true,
+            ..RequiredReads::default()
+        };
         Ok(read_part(cluster, &request, reads, (context.now)()).await?)
     }
 
-    fn request(&self, context: &Context, cluster: &Cluster, criteria: &Criteria) -> Result<ReadRequest, Failure> {
+    fn request(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        criteria: &Criteria,
+    ) -> Result<ReadRequest, Failure> {
         Ok(ReadRequest {
-            scope: self.namespace.clone().map_or_else(|| context.one_namespace(cluster), |own| Ok(Scope::One(own)))?,
+            scope: self
+                .namespace
+                .clone()
+                .map_or_else(|| context.one_namespace(cluster), |own| Ok(Scope::One(own)))?,
             hooks: true,
             names: vec![self.name.clone()],
             labels: None,
@@ -153,14 +184,21 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        if let Some(set) = self.named(snapshot).filter(|set| set.database.as_ref().is_some_and(|one| one.is_inferred)) {
+        if let Some(set) = self
+            .named(snapshot)
+            .filter(|set| set.database.as_ref().is_some_and(|one| one.is_inferred))
+        {
             return Err(inferred_database(set, &snapshot.workloads));
         }
         self.any_situation(snapshot, criteria)
     }
 
     fn named<'s>(&self, snapshot: &'s Snapshot) -> Option<&'s Workload> {
-        snapshot.workloads.iter().find(|set| set.meta.name == self.name.0).or(snapshot.workloads.first())
+        snapshot
+            .workloads
+            .iter()
+            .find(|set| set.meta.name == self.name.0)
+            .or(snapshot.workloads.first())
     }
 
     /// Like [`Self::situation`], also for a database that can only be shown.
@@ -169,44 +207,80 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        let uid = self.named(snapshot).map(|workload| workload.meta.uid.clone()).unwrap_or_default();
-        Situation::new(snapshot, &uid, self.container.as_deref(), criteria)
-            .ok_or_else(|| Failure::new(FailureKind::Usage, format!("statefulset/{} not found", self.name)))
+        let uid = self
+            .named(snapshot)
+            .map(|workload| workload.meta.uid.clone())
+            .unwrap_or_default();
+        Situation::new(snapshot, &uid, self.container.as_deref(), criteria).ok_or_else(|| {
+            Failure::new(
+                FailureKind::Usage,
+                format!("statefulset/{} not found", self.name),
+            )
+        })
     }
 }
 
 /// Locks and journals must cover the same StatefulSets in every state of the database.
 fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
     let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
-    let template =
-        format!("annotate statefulset{} -n {{}} --overwrite {DATABASE_ANNOTATION}={{}}", " {}".repeat(names.len()));
+    let template = format!(
+        "annotate statefulset{} -n {{}} --overwrite {DATABASE_ANNOTATION}={{}}",
+        " {}".repeat(names.len())
+    );
     let (namespace, database) = (&set.meta.namespace, set.database_name());
-    let words: Vec<&dyn Display> =
-        names.iter().map(|name| name as &dyn Display).chain([namespace as &dyn Display, &database]).collect();
-    let message = format!("only their members report that StatefulSets {} are one database", list(&names));
+    let words: Vec<&dyn Display> = names
+        .iter()
+        .map(|name| name as &dyn Display)
+        .chain([namespace as &dyn Display, &database])
+        .collect();
+    let message = format!(
+        "only their members report that StatefulSets {} are one database",
+        list(&names)
+    );
     Failure::refused(message)
-        .hint(format!("confirm that once: `{}`", kubectl(&template, &words)))
+        .hint(format!(
+            "confirm that once: `{}`",
+            kubectl(&template, &words)
+        ))
         .hint("if they are separate databases, give each its own value")
 }
 
 impl Context {
-    /// The StatefulSets that an unfinished run may have deleted. It only explains why one is missing, so an error is only logged.
-    pub(super) async fn deleted_by_runs(&self, cluster: &Cluster, scope: &Scope) -> Vec<WorkloadRef> {
-        let Scope::One(namespace) = scope else { return Vec::new() };
-        let found = unfinished_recreations(cluster, namespace, self.namespaces.journal_namespace().as_ref()).await;
-        found.inspect_err(|why| self.ui.detail(&format!("the journals are unknown ({why})"))).unwrap_or_default()
+    /// The StatefulSets that an unfinished run may have deleted. It only explains why one is
+    /// missing, so an error is only logged.
+    pub(super) async fn deleted_by_runs(
+        &self,
+        cluster: &Cluster,
+        scope: &Scope,
+    ) -> Vec<WorkloadRef> {
+        let Scope::One(namespace) = scope else {
+            return Vec::new();
+        };
+        let found = unfinished_recreations(
+            cluster,
+            namespace,
+            self.namespaces.journal_namespace().as_ref(),
+        )
+        .await;
+        found
+            .inspect_err(|why| self.ui.detail(&format!("the journals are unknown ({why})")))
+            .unwrap_or_default()
     }
 
     /// The scope of a command that works in one namespace.
     pub(super) fn one_namespace(&self, cluster: &Cluster) -> Result<Scope, Failure> {
         if self.namespaces.all_namespaces {
-            return Err(Failure::new(FailureKind::Usage, "this command works in one namespace: -A is not supported"));
+            return Err(Failure::new(
+                FailureKind::Usage,
+                "this command works in one namespace: -A is not supported",
+            ));
         }
         Ok(self.namespaces.scope(cluster))
     }
 }
 
-/// Finds the StatefulSet that has this name now. The name of a database with several ones is an error.
+/// Finds the StatefulSet that has this name now. The name of a database with several ones is an
+/// error.
 pub(super) async fn find_workload(
     name: &WorkloadName,
     context: &Context,
@@ -215,13 +289,18 @@ pub(super) async fn find_workload(
     let mut sets = find_database(name, context, cluster).await?;
     if sets[0].meta.name != name.0 {
         let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
-        let message = format!("{} has several StatefulSets: {}", sets[0].database_display(), list(&names));
+        let message = format!(
+            "{} has several StatefulSets: {}",
+            sets[0].database_display(),
+            list(&names)
+        );
         return Err(Failure::new(FailureKind::Usage, message).hint("specify one of them"));
     }
     Ok(sets.swap_remove(0))
 }
 
-/// Finds the StatefulSets of the database that has this name, or a StatefulSet of this name. That one is the first.
+/// Finds the StatefulSets of the database that has this name, or a StatefulSet of this name. That
+/// one is the first.
 pub(super) async fn find_database(
     name: &WorkloadName,
     context: &Context,
@@ -230,7 +309,9 @@ pub(super) async fn find_database(
     let scope = context.one_namespace(cluster)?;
     let mut snapshot = read_statefulsets(cluster, &scope).await?;
     snapshot.select(|set| set.is_called(name));
-    snapshot.workloads.sort_by_key(|set| set.meta.name != name.0);
+    snapshot
+        .workloads
+        .sort_by_key(|set| set.meta.name != name.0);
     if !snapshot.workloads.is_empty() {
         return Ok(snapshot.workloads);
     }
@@ -255,8 +336,11 @@ fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
         Scope::All => String::new(),
         Scope::One(namespace) => format!(" in namespace {namespace}"),
     };
-    Failure::new(FailureKind::Usage, format!("statefulset/{name} not found{in_namespace}"))
-        .hint("`kubectl stateful status` lists the StatefulSets")
+    Failure::new(
+        FailureKind::Usage,
+        format!("statefulset/{name} not found{in_namespace}"),
+    )
+    .hint("`kubectl stateful status` lists the StatefulSets")
 }
 
 /// Finds the StatefulSet that a word names, or the member. A name that could be both is refused.
@@ -265,12 +349,17 @@ pub(super) async fn find_member(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<(WorkloadName, Option<PodName>), Failure> {
-    let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?).await?.workloads;
+    let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?)
+        .await?
+        .workloads;
     let pod = word.strip_prefix("pod/").unwrap_or(word);
     let owner = sets.iter().find(|set| set.has_member(pod));
     match (owner, sets.iter().any(|set| set.is_called(&word.into()))) {
-        (Some(_), true) => Err(Failure::new(FailureKind::Usage, format!("{word} is both a pod and a StatefulSet"))
-            .hint(format!("pass pod/{word} or sts/{word}"))),
+        (Some(_), true) => Err(Failure::new(
+            FailureKind::Usage,
+            format!("{word} is both a pod and a StatefulSet"),
+        )
+        .hint(format!("pass pod/{word} or sts/{word}"))),
         (Some(set), false) => Ok((set.name(), Some(pod.into()))),
         (None, _) => find_one(&[word.to_owned()], context, cluster).await,
     }

@@ -20,8 +20,9 @@ use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, WorkloadNam
 use crate::phrase::kubectl;
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    Candidate, Promote, Refusal, Situation, candidates, has_shard_leaders, is_step_down, lead_shards,
-    measure_data_loss, needs_recovery, no_replica, positions, promote, promoted_set, recover, repair, transfer,
+    Candidate, Promote, Refusal, Situation, candidates, has_shard_leaders, is_step_down,
+    lead_shards, measure_data_loss, needs_recovery, no_replica, positions, promote, promoted_set,
+    recover, repair, transfer,
 };
 use crate::{collect, view};
 
@@ -40,19 +41,23 @@ pub struct Args {
     /// The StatefulSet or its Helm release, the pod to promote, or both
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
-    /// Member to promote: name of its pod, or its ordinal; naming a primary keeps it, and makes all other members its replicas [default: the best candidate]
+    /// Member to promote: name of its pod, or its ordinal; naming a primary keeps it, and makes all
+    /// other members its replicas [default: the best candidate]
     #[arg(long, value_name = "POD|ORDINAL")]
     to: Option<String>,
     /// Fail unless this pod is the primary now
     #[arg(long, value_name = "POD|ORDINAL")]
     expected_primary: Option<String>,
-    /// Fail over from a primary that does not respond, or start a cluster again that has lost its majority; the data loss is measured first, if the volumes can be read
+    /// Fail over from a primary that does not respond, or start a cluster again that has lost its
+    /// majority; the data loss is measured first, if the volumes can be read
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
-    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any`; a network volume is read on another node [default: ask; 0 with --yes]
+    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any`; a network volume
+    /// is read on another node [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
-    /// Whether the promotion waits until the old primary is seen as a replica (PostgreSQL, MySQL) [default: only if it might restart writable]
+    /// Whether the promotion waits until the old primary is seen as a replica (PostgreSQL, MySQL)
+    /// [default: only if it might restart writable]
     #[arg(long, value_enum, value_name = "always|never")]
     wait_for_restart: Option<WaitForRestart>,
     /// At the end, test a write through the Service that clients use; no test data remains
@@ -96,7 +101,10 @@ pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let name = &args.find_database(context, &cluster).await?;
     let mut change = args.plan.change(context, &cluster);
-    let input = PlanInput { attachments: args.failover, ..args.plan.engine.plan_input(name) };
+    let input = PlanInput {
+        attachments: args.failover,
+        ..args.plan.engine.plan_input(name)
+    };
     if args.failover {
         // Every check waits this long for the failed primary, while clients cannot write.
         change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));
@@ -105,59 +113,117 @@ pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
     let snapshot = input.read(context, &cluster, &criteria).await?;
     let sets = &snapshot.workloads;
     let workload = input.situation(&snapshot, &criteria)?.set_of(name.as_str());
-    let requested = args.to.as_deref().map(|word| parse_member(sets, word)).transpose()?;
-    let mut journals = context.journals(&cluster, WorkloadRef::of(workload), &args.plan.change.journal_args).await;
+    let requested = args
+        .to
+        .as_deref()
+        .map(|word| parse_member(sets, word))
+        .transpose()?;
+    let mut journals = context
+        .journals(
+            &cluster,
+            WorkloadRef::of(workload),
+            &args.plan.change.journal_args,
+        )
+        .await;
     journals.include(sets.iter().map(WorkloadRef::of));
-    // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
+    // First of all: the changes of an unfinished run can be the reason why no member is a
+    // candidate.
     change.ensure_no_unfinished_run(&journals, None).await?;
-    let runs = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    let runs = journals
+        .runs()
+        .await
+        .map_err(|error| journal_failure(&error))?;
     let request = Promote {
-        expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
+        expected: args
+            .expected_primary
+            .as_deref()
+            .map(|word| parse_member(sets, word))
+            .transpose()?,
         last_promoted: runs.last_promoted().cloned(),
         last_fencing: runs.last_fencing().cloned(),
         ..args.request()
     };
-    let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
+    let command = PromoteCommand {
+        change: &change,
+        input: &input,
+        criteria: &criteria,
+        request: &request,
+    };
     if args.failover && needs_recovery(&command.situation(&snapshot)?) {
-        return command.recover(WorkloadRef::of(workload), requested.as_ref()).await;
+        return command
+            .recover(WorkloadRef::of(workload), requested.as_ref())
+            .await;
     }
     if is_step_down(&command.situation(&snapshot)?) {
         let build_plan = async || {
-            let (snapshot, now) = (input.read(context, &cluster, &criteria).await?, (context.now)());
-            let plan = transfer(&command.situation(&snapshot)?, requested.as_ref(), &request, run_id(now), now);
+            let (snapshot, now) = (
+                input.read(context, &cluster, &criteria).await?,
+                (context.now)(),
+            );
+            let plan = transfer(
+                &command.situation(&snapshot)?,
+                requested.as_ref(),
+                &request,
+                run_id(now),
+                now,
+            );
             plan.map_err(|refusal| change.refusal_failure(&refusal))
         };
-        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
+        return change
+            .plan_and_run(WorkloadRef::of(workload), build_plan)
+            .await;
     }
     if let Some(to) = requested.as_ref().filter(|_| !args.failover)
         && has_shard_leaders(&command.situation(&snapshot)?)
     {
         if command.lead_shards(&snapshot, to)?.phases.is_empty() {
-            context.nothing_to_do(&format!("{to} is already the primary of its shards: nothing to do"));
+            context.nothing_to_do(&format!(
+                "{to} is already the primary of its shards: nothing to do"
+            ));
             return Ok(());
         }
-        let build_plan = async || command.lead_shards(&input.read(context, &cluster, &criteria).await?, to);
-        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
+        let build_plan =
+            async || command.lead_shards(&input.read(context, &cluster, &criteria).await?, to);
+        return change
+            .plan_and_run(WorkloadRef::of(workload), build_plan)
+            .await;
     }
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
         let changed = || Failure::refused("the roles have changed; run the command again");
         let build_plan = async || {
             let snapshot = input.read(context, &cluster, &criteria).await?;
-            let mut plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
+            let mut plan = command
+                .plan_repair(&snapshot, &runs, &to)?
+                .ok_or_else(changed)?;
             let scope = command.check_scope(&plan, &runs, &journals).await?;
             plan.accepted.extend(accept(&request.overrides, scope)?);
             Ok(plan)
         };
-        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
+        return change
+            .plan_and_run(WorkloadRef::of(workload), build_plan)
+            .await;
     }
-    let Some(to) = command.choose(&snapshot, requested.as_ref())? else { return Ok(()) };
-    let build_plan = async || command.plan(input.read(context, &cluster, &criteria).await?, &to).await;
-    change.plan_and_run(WorkloadRef::of(workload), build_plan).await
+    let Some(to) = command.choose(&snapshot, requested.as_ref())? else {
+        return Ok(());
+    };
+    let build_plan = async || {
+        command
+            .plan(input.read(context, &cluster, &criteria).await?, &to)
+            .await
+    };
+    change
+        .plan_and_run(WorkloadRef::of(workload), build_plan)
+        .await
 }
 
 impl Args {
-    /// Finds the database. The member in `promote db-2` and `promote db db-2` becomes the value of `--to`.
-    async fn find_database(&mut self, context: &Context, cluster: &Cluster) -> Result<WorkloadName, Failure> {
+    /// Finds the database. The member in `promote db-2` and `promote db db-2` becomes the value of
+    /// `--to`.
+    async fn find_database(
+        &mut self,
+        context: &Context,
+        cluster: &Cluster,
+    ) -> Result<WorkloadName, Failure> {
         if self.names.len() == 2 && !KINDS.contains(&self.names[0].as_str()) && self.to.is_none() {
             self.to = self.names.pop();
         }
@@ -194,14 +260,25 @@ impl Args {
 }
 
 /// The best candidate on another node, for a primary that is migrated off its node.
-pub(super) fn replacement_primary(situation: &Situation<'_>, primary: &PodName, node: &NodeName) -> Option<PodName> {
+pub(super) fn replacement_primary(
+    situation: &Situation<'_>,
+    primary: &PodName,
+    node: &NodeName,
+) -> Option<PodName> {
     if situation.is_sharded() {
         return None;
     }
     // With only one replica, the old primary would not be safe to stop after the switchover either.
-    let found = candidates(situation, &default_switchover(primary)).ok().filter(|replicas| replicas.len() > 1)?;
+    let found = candidates(situation, &default_switchover(primary))
+        .ok()
+        .filter(|replicas| replicas.len() > 1)?;
     let elsewhere = |one: &&Candidate| {
-        one.is_eligible() && one.row.node.as_ref().is_some_and(|candidate_node| candidate_node != node)
+        one.is_eligible()
+            && one
+                .row
+                .node
+                .as_ref()
+                .is_some_and(|candidate_node| candidate_node != node)
     };
     found.iter().find(elsewhere).map(|one| one.row.pod.clone())
 }
@@ -217,12 +294,22 @@ pub(super) async fn plan_promotion(
     snapshot: Snapshot,
     to: &PodName,
 ) -> Result<Plan, Failure> {
-    PromoteCommand { change, input, criteria, request }.plan(snapshot, to).await
+    PromoteCommand {
+        change,
+        input,
+        criteria,
+        request,
+    }
+    .plan(snapshot, to)
+    .await
 }
 
 /// A switchover with default options.
 pub(super) fn default_switchover(from: &PodName) -> Promote {
-    Promote { expected: Some(from.clone()), ..Promote::default() }
+    Promote {
+        expected: Some(from.clone()),
+        ..Promote::default()
+    }
 }
 
 /// Parses the name or the ordinal of a member.
@@ -232,11 +319,27 @@ fn parse_member(sets: &[Workload], word: &str) -> Result<PodName, Failure> {
         ([set], Some(ordinal)) => Ok(set.pod_name(ordinal)),
         _ if sets.iter().any(|set| set.ordinal_of(word).is_some()) => Ok(PodName(word.to_owned())),
         _ => {
-            let database = sets.first().map(Workload::database_display).unwrap_or_default();
-            let examples: Vec<PodName> = sets.iter().map(|set| set.pod_name(set.first_ordinal)).collect();
-            let ordinal = if sets.len() == 1 { ", or an ordinal" } else { "" };
-            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of {database}"))
-                .hint(format!("pass the name of a pod, such as {}{ordinal}", crate::phrase::list(&examples))))
+            let database = sets
+                .first()
+                .map(Workload::database_display)
+                .unwrap_or_default();
+            let examples: Vec<PodName> = sets
+                .iter()
+                .map(|set| set.pod_name(set.first_ordinal))
+                .collect();
+            let ordinal = if sets.len() == 1 {
+                ", or an ordinal"
+            } else {
+                ""
+            };
+            Err(Failure::new(
+                FailureKind::Usage,
+                format!("{word} is not a pod of {database}"),
+            )
+            .hint(format!(
+                "pass the name of a pod, such as {}{ordinal}",
+                crate::phrase::list(&examples)
+            )))
         }
     }
 }
@@ -250,24 +353,46 @@ struct PromoteCommand<'a> {
 }
 
 impl PromoteCommand<'_> {
-    /// Analyses the database from the StatefulSet that the promotion changes, whichever the user has named.
+    /// Analyses the database from the StatefulSet that the promotion changes, whichever the user
+    /// has named.
     fn situation<'s>(&'s self, snapshot: &'s Snapshot) -> Result<Situation<'s>, Failure> {
         let named = self.input.situation(snapshot, self.criteria)?;
         let uid = &promoted_set(&named, self.request).meta.uid;
-        Ok(Situation::new(snapshot, uid, self.input.container.as_deref(), self.criteria).unwrap_or(named))
+        Ok(Situation::new(
+            snapshot,
+            uid,
+            self.input.container.as_deref(),
+            self.criteria,
+        )
+        .unwrap_or(named))
     }
 
-    /// Starts a cluster without a majority again, after a first run if positions must be read from volumes.
+    /// Starts a cluster without a majority again, after a first run if positions must be read from
+    /// volumes.
     async fn recover(&self, workload: WorkloadRef, to: Option<&PodName>) -> Result<(), Failure> {
         let (change, ui) = (self.change, &self.change.context.ui);
         let (goal, shown) = (RefCell::new(None), RefCell::new(String::new()));
         let build_plan = async || {
-            let snapshot = self.input.read(change.context, change.cluster, self.criteria).await?;
-            let (situation, now) = (self.input.situation(&snapshot, self.criteria)?, (change.context.now)());
+            let snapshot = self
+                .input
+                .read(change.context, change.cluster, self.criteria)
+                .await?;
+            let (situation, now) = (
+                self.input.situation(&snapshot, self.criteria)?,
+                (change.context.now)(),
+            );
             let plan = recover(&situation, to, self.request, run_id(now), now);
             goal.replace(plan.as_ref().ok().map(|plan| plan.goal.clone()));
-            let newest = if let Some(Goal::Recover { from }) = goal.borrow().clone() { Some(from) } else { None };
-            let table = view::candidates::positions(&positions(&situation), newest.as_ref(), &ui.stderr_screen());
+            let newest = if let Some(Goal::Recover { from }) = goal.borrow().clone() {
+                Some(from)
+            } else {
+                None
+            };
+            let table = view::candidates::positions(
+                &positions(&situation),
+                newest.as_ref(),
+                &ui.stderr_screen(),
+            );
             if shown.replace(table.clone()) != table {
                 ui.print_stderr(&format!("{table}\n"));
             }
@@ -278,20 +403,39 @@ impl PromoteCommand<'_> {
             return Ok(());
         }
         ui.print_stderr("\n");
-        let undo = kubectl("stateful undo {} -n {}", &[&workload.name, &workload.namespace]);
-        let hint = format!("the members that were read stay fenced, until the recovery or `{undo}`");
-        let still_fenced =
-            |failure: Failure| if failure.kind == FailureKind::Refused { failure.hint(hint) } else { failure };
-        change.plan_and_run(workload, &build_plan).await.map_err(still_fenced)
+        let undo = kubectl(
+            "stateful undo {} -n {}",
+            &[&workload.name, &workload.namespace],
+        );
+        let hint =
+            format!("the members that were read stay fenced, until the recovery or `{undo}`");
+        let still_fenced = |failure: Failure| {
+            if failure.kind == FailureKind::Refused {
+                failure.hint(hint)
+            } else {
+                failure
+            }
+        };
+        change
+            .plan_and_run(workload, &build_plan)
+            .await
+            .map_err(still_fenced)
     }
 
     fn lead_shards(&self, snapshot: &Snapshot, to: &PodName) -> Result<Plan, Failure> {
         let now = (self.change.context.now)();
-        let plan = lead_shards(&self.situation(snapshot)?, to, self.request, run_id(now), now);
+        let plan = lead_shards(
+            &self.situation(snapshot)?,
+            to,
+            self.request,
+            run_id(now),
+            now,
+        );
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))
     }
 
-    /// The primary for a repair of replication: the requested member or, if there is no primary, the first that loses no data.
+    /// The primary for a repair of replication: the requested member or, if there is no primary,
+    /// the first that loses no data.
     fn member_to_repair(
         &self,
         snapshot: &Snapshot,
@@ -299,10 +443,14 @@ impl PromoteCommand<'_> {
         requested: Option<&PodName>,
     ) -> Result<Option<PodName>, Failure> {
         let situation = self.situation(snapshot)?;
-        let members: Vec<PodName> =
-            snapshot.workloads.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal))).collect();
+        let members: Vec<PodName> = snapshot
+            .workloads
+            .iter()
+            .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)))
+            .collect();
         let is_choice = |pod: &&PodName| {
-            self.request.failover.is_none() && requested.map_or(!situation.is_primary(pod), |to| to == *pod)
+            self.request.failover.is_none()
+                && requested.map_or(!situation.is_primary(pod), |to| to == *pod)
         };
         let mut refusal = None;
         for member in members.iter().filter(is_choice) {
@@ -314,42 +462,79 @@ impl PromoteCommand<'_> {
         refusal.map_or(Ok(None), Err)
     }
 
-    fn plan_repair(&self, snapshot: &Snapshot, runs: &StoredRuns, to: &PodName) -> Result<Option<Plan>, Failure> {
+    fn plan_repair(
+        &self,
+        snapshot: &Snapshot,
+        runs: &StoredRuns,
+        to: &PodName,
+    ) -> Result<Option<Plan>, Failure> {
         let now = (self.change.context.now)();
         let situation = self.situation(snapshot)?;
-        let plan = repair(&situation, to, self.request, runs.abandoned_promotion(), run_id(now), now);
+        let plan = repair(
+            &situation,
+            to,
+            self.request,
+            runs.abandoned_promotion(),
+            run_id(now),
+            now,
+        );
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))
     }
 
-    /// A repair takes the addresses of Services without selector from the journal of an abandoned run.
+    /// A repair takes the addresses of Services without selector from the journal of an abandoned
+    /// run.
     async fn check_scope(
         &self,
         plan: &Plan,
         runs: &StoredRuns,
         journals: &Journals<'_>,
     ) -> Result<Option<Objection>, Failure> {
-        let Some(run) = runs.abandoned_promotion() else { return Ok(None) };
+        let Some(run) = runs.abandoned_promotion() else {
+            return Ok(None);
+        };
         let effects = plan.steps().map(|step| &step.effect);
-        let stored: Vec<_> = effects.filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. })).collect();
+        let stored: Vec<_> = effects
+            .filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. }))
+            .collect();
         self.change.check_scope(plan, &stored, run, journals).await
     }
 
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.
-    fn choose(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
+    fn choose(
+        &self,
+        snapshot: &Snapshot,
+        requested: Option<&PodName>,
+    ) -> Result<Option<PodName>, Failure> {
         let ui = &self.change.context.ui;
         let situation = self.situation(snapshot)?;
-        if let Some(to) = requested.filter(|to| situation.is_sole_primary(to) || situation.is_leader(to)) {
-            let role = if situation.is_primary(to) { "primary" } else { "leader" };
-            self.change.context.nothing_to_do(&format!("{to} is already the {role}: nothing to do"));
+        if let Some(to) =
+            requested.filter(|to| situation.is_sole_primary(to) || situation.is_leader(to))
+        {
+            let role = if situation.is_primary(to) {
+                "primary"
+            } else {
+                "leader"
+            };
+            self.change
+                .context
+                .nothing_to_do(&format!("{to} is already the {role}: nothing to do"));
             return Ok(None);
         }
         if requested.is_none() && situation.is_sharded() {
-            return Err(Failure::new(FailureKind::Usage, "each shard has its own primary")
-                .hint("choose the replica to promote: --to POD"));
+            return Err(
+                Failure::new(FailureKind::Usage, "each shard has its own primary")
+                    .hint("choose the replica to promote: --to POD"),
+            );
         }
-        let found = candidates(&situation, self.request).map_err(|refusal| self.change.refusal_failure(&refusal))?;
-        let eligible: Vec<&Candidate> = found.iter().filter(|candidate| candidate.is_eligible()).collect();
-        let chosen = requested.cloned().or_else(|| eligible.first().map(|candidate| candidate.row.pod.clone()));
+        let found = candidates(&situation, self.request)
+            .map_err(|refusal| self.change.refusal_failure(&refusal))?;
+        let eligible: Vec<&Candidate> = found
+            .iter()
+            .filter(|candidate| candidate.is_eligible())
+            .collect();
+        let chosen = requested
+            .cloned()
+            .or_else(|| eligible.first().map(|candidate| candidate.row.pod.clone()));
         ui.print_stderr(&view::candidates::candidates(
             &found,
             chosen.as_ref().map(PodName::as_str),
@@ -357,24 +542,39 @@ impl PromoteCommand<'_> {
         ));
         ui.print_stderr("\n");
         let Some(chosen) = chosen else {
-            return Err(self.change.refusal_failure(&no_candidate_refusal(&situation, &found)));
+            return Err(self
+                .change
+                .refusal_failure(&no_candidate_refusal(&situation, &found)));
         };
         // In a failover writes are down, and the first candidate loses the least.
-        let is_decided = requested.is_some() || eligible.len() < 2 || self.request.failover.is_some();
+        let is_decided =
+            requested.is_some() || eligible.len() < 2 || self.request.failover.is_some();
         // Without a terminal, the confirmation of the plan fails with the reason.
         if is_decided || !self.change.needs_confirmation() || !ui.can_ask() {
             return Ok(Some(chosen));
         }
-        let names: Vec<String> = eligible.iter().map(|candidate| candidate.row.pod.to_string()).collect();
-        let question = format!("choose a candidate {}", self.change.place([situation.namespace()]));
+        let names: Vec<String> = eligible
+            .iter()
+            .map(|candidate| candidate.row.pod.to_string())
+            .collect();
+        let question = format!(
+            "choose a candidate {}",
+            self.change.place([situation.namespace()])
+        );
         let index = ui.choose(&question, &names)?.ok_or_else(not_confirmed)?;
-        Ok(eligible.get(index).map(|candidate| candidate.row.pod.clone()))
+        Ok(eligible
+            .get(index)
+            .map(|candidate| candidate.row.pod.clone()))
     }
 
     async fn plan(&self, mut snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
         let loss_probe = measure_data_loss(&self.situation(&snapshot)?, to, self.request);
         if let Some((pod, probe)) = loss_probe {
-            let _progress = self.change.context.ui.progress(&format!("measuring unreplicated data on {}", pod.name));
+            let _progress = self
+                .change
+                .context
+                .ui
+                .progress(&format!("measuring unreplicated data on {}", pod.name));
             collect::measure_data_loss(self.change.cluster, &mut snapshot, pod, &probe).await;
         }
         let now = (self.change.context.now)();
@@ -388,22 +588,42 @@ impl PromoteCommand<'_> {
 
     /// A note if the helper pod of a failover cannot connect to the new primary.
     async fn blocked_helper_pod(&self, plan: &Plan, snapshot: &Snapshot) -> Option<String> {
-        let helper_of =
-            |step: &'_ Step| if let Effect::RunHelperPod(helper) = &step.effect { Some(helper.clone()) } else { None };
+        let helper_of = |step: &'_ Step| {
+            if let Effect::RunHelperPod(helper) = &step.effect {
+                Some(helper.clone())
+            } else {
+                None
+            }
+        };
         let helper = plan.steps().find_map(helper_of)?;
         let (port, to, from) = (helper.port?, &helper.input.as_ref()?.pod, &helper.member);
-        let labels = &snapshot.pods.iter().find(|pod| pod.meta.uid == to.uid)?.meta.labels;
+        let labels = &snapshot
+            .pods
+            .iter()
+            .find(|pod| pod.meta.uid == to.uid)?
+            .meta
+            .labels;
         let namespace = &plan.workload.namespace;
-        match network_policies::blocking_helper_pod(self.change.cluster, namespace, &plan.id, labels, port).await {
+        match network_policies::blocking_helper_pod(
+            self.change.cluster,
+            namespace,
+            &plan.id,
+            labels,
+            port,
+        )
+        .await
+        {
             Ok(policies) if policies.is_empty() => None,
             Ok(policies) => Some(format!(
-                "NetworkPolicy {} does not allow the helper pod to connect to port {port} of {}: {from} cannot rejoin until it \
-                 allows pods with the label app.kubernetes.io/managed-by=kubectl-stateful",
+                "NetworkPolicy {} does not allow the helper pod to connect to port {port} of {}: \
+                 {from} cannot rejoin until it allows pods with the label \
+                 app.kubernetes.io/managed-by=kubectl-stateful",
                 policies.join(", "),
                 to.name
             )),
             Err(why) => Some(format!(
-                "cannot determine whether a NetworkPolicy blocks the helper pod's connection to {} ({why})",
+                "cannot determine whether a NetworkPolicy blocks the helper pod's connection to {} \
+                 ({why})",
                 to.name
             )),
         }
@@ -421,5 +641,8 @@ fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refus
     if found.is_empty() {
         objections.push(no_replica(situation));
     }
-    Refusal { operation: format!("{}: no member can be promoted", situation.display()), objections }
+    Refusal {
+        operation: format!("{}: no member can be promoted", situation.display()),
+        objections,
+    }
 }

@@ -42,7 +42,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let workload = find_workload(&name, context, cluster).await?;
     let member = Member {
         change: &args.plan.change(context, cluster),
-        input: &PlanInput { attachments: true, ..args.plan.engine.plan_input(&name) },
+        input: &PlanInput {
+            attachments: true,
+            ..args.plan.engine.plan_input(&name)
+        },
         criteria: &args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES),
         pod: &workload.pod_name(ordinal),
         request: &Migrate {

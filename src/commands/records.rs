@@ -1,4 +1,5 @@
-//! Prints the lines of a change with `-o json`, and collects the last one. Every way out of a command passes [`Context::print_result`].
+//! Prints the lines of a change with `-o json`, and collects the last one. Every way out of a
+//! command passes [`Context::print_result`].
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -55,7 +56,12 @@ impl Context {
         self.set_result(&done.text, &plan.cleanup_notes);
         let mut summary = self.records.summary.borrow_mut();
         let ways_back = view::plan::ways_back(plan, &Screen::PLAIN);
-        summary.next.extend(ways_back.lines().filter(|line| !line.is_empty()).map(|line| line.trim().to_owned()));
+        summary.next.extend(
+            ways_back
+                .lines()
+                .filter(|line| !line.is_empty())
+                .map(|line| line.trim().to_owned()),
+        );
         if done.primary.is_some() && plan.drain().is_none() {
             summary.primary.clone_from(&done.primary);
         }
@@ -75,7 +81,12 @@ impl Context {
         } else if is_dry_run && summary.outcome == Outcome::Done {
             summary.outcome = Outcome::DryRun;
         }
-        for text in summary.next.iter_mut().chain(summary.reasons.iter_mut().filter_map(|one| one.fix.as_mut())) {
+        for text in summary.next.iter_mut().chain(
+            summary
+                .reasons
+                .iter_mut()
+                .filter_map(|one| one.fix.as_mut()),
+        ) {
             *text = self.ui.flags().add_to_text(text);
         }
         self.print_record(&Record::Result(summary));
@@ -90,7 +101,12 @@ impl Context {
 /// The result of a command line that cannot be parsed.
 pub fn usage_error(error: &clap::Error) -> Record {
     // The usage and tips follow the first paragraph.
-    let message = error.to_string().lines().take_while(|line| !line.is_empty()).map(str::trim).join(" ");
+    let message = error
+        .to_string()
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .map(str::trim)
+        .join(" ");
     let failure = Failure::new(FailureKind::Usage, message.trim_start_matches("error: "));
     Record::Result(failed(Summary::default(), &failure))
 }
@@ -108,9 +124,10 @@ fn failed(so_far: Summary, failure: &Failure) -> Summary {
             FailureKind::Stopped => Outcome::Stopped,
             FailureKind::Locked => Outcome::Locked,
             FailureKind::Interrupted => Outcome::Interrupted,
-            FailureKind::Unexpected | FailureKind::Usage | FailureKind::Unreachable | FailureKind::Findings => {
-                Outcome::Error
-            }
+            FailureKind::Unexpected
+            | FailureKind::Usage
+            | FailureKind::Unreachable
+            | FailureKind::Findings => Outcome::Error,
         },
         exit_code: failure.kind.exit_code(),
         text: failure.message.clone(),

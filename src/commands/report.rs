@@ -16,7 +16,9 @@ use crate::analyze::report::Report;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::archive;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics};
+use crate::collect::{
+    Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics,
+};
 use crate::engines;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
@@ -44,7 +46,8 @@ pub struct Args {
     /// Write to this file instead of standard output
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
-    /// Also save the warnings of pods and the logs of members with a problem, which may contain secrets
+    /// Also save the warnings of pods and the logs of members with a problem, which may contain
+    /// secrets
     #[arg(long)]
     logs: bool,
     /// Overwrite the file without asking
@@ -80,13 +83,39 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let progress = context.ui.progress("connecting");
     let report_progress = |message: &str| progress.set(message);
-    let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await?;
+    let mut collected = read_cluster(
+        &cluster,
+        &request,
+        Keep::Objects,
+        (context.now)(),
+        &report_progress,
+    )
+    .await?;
     probe_members(&cluster, &request, &mut collected, &report_progress).await;
-    let diagnostics = if args.logs { Diagnostics::WithOutput } else { Diagnostics::Objects };
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: request.engine.clone() };
-    read_diagnostics(&cluster, &scope, &criteria, diagnostics, Keep::Objects, &mut collected).await?;
+    let diagnostics = if args.logs {
+        Diagnostics::WithOutput
+    } else {
+        Diagnostics::Objects
+    };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: request.engine.clone(),
+    };
+    read_diagnostics(
+        &cluster,
+        &scope,
+        &criteria,
+        diagnostics,
+        Keep::Objects,
+        &mut collected,
+    )
+    .await?;
     drop(progress);
-    let Collected { mut snapshot, mut objects, .. } = collected;
+    let Collected {
+        mut snapshot,
+        mut objects,
+        ..
+    } = collected;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
@@ -95,60 +124,102 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let contents = describe_contents(&objects, snapshot.probes.len());
     if snapshot.has_read(Resource::Attachments) {
         let why = "the snapshot has only those of its volumes".to_owned();
-        snapshot.record_gap(Gap { resource: Resource::Attachments, why, attempted: false });
+        snapshot.record_gap(Gap {
+            resource: Resource::Attachments,
+            why,
+            attempted: false,
+        });
     }
-    let text = archive::write(&snapshot, objects)
-        .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot write the snapshot: {error}")))?;
+    let text = archive::write(&snapshot, objects).map_err(|error| {
+        Failure::new(
+            FailureKind::Unexpected,
+            format!("cannot write the snapshot: {error}"),
+        )
+    })?;
     match &args.file {
         None => {
             let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         }
         Some(file) => {
             write_private(file, &text).map_err(|error| {
-                Failure::new(FailureKind::Unexpected, format!("cannot write {}: {error}", file.display()))
+                Failure::new(
+                    FailureKind::Unexpected,
+                    format!("cannot write {}: {error}", file.display()),
+                )
             })?;
             let sets = crate::phrase::count(snapshot.workloads.len(), "StatefulSet");
-            context.ui.status(&format!("Saved {sets} and related objects to {}.", file.display()));
+            context.ui.status(&format!(
+                "Saved {sets} and related objects to {}.",
+                file.display()
+            ));
         }
     }
     context.ui.status(&contents);
     context.ui.status(if args.logs {
         "It may have output of containers (--logs): check it for secrets before you share it."
     } else {
-        "It has names, labels, images, IP addresses and messages of Kubernetes controllers. It has no Secrets, values of variables, \
-         commands, output of containers or error messages of databases."
+        "It has names, labels, images, IP addresses and messages of Kubernetes controllers. It has \
+         no Secrets, values of variables, commands, output of containers or error messages of \
+         databases."
     });
     Ok(())
 }
 
-/// The output of the probes, reduced to what `status` reads. That includes what it needs to plan the commands that it suggests.
-fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest, criteria: &Criteria) -> Vec<ProbeOutput> {
+/// The output of the probes, reduced to what `status` reads. That includes what it needs to plan
+/// the commands that it suggests.
+fn redacted_probes(
+    snapshot: &Snapshot,
+    request: &ReadRequest,
+    criteria: &Criteria,
+) -> Vec<ProbeOutput> {
     let of_database = |sets: Vec<&Workload>| {
         let pods = snapshot.pods_of(&sets);
         let poolers = poolers(snapshot, &sets);
         let is_own = |output: &&ProbeOutput| {
-            pods.iter().copied().chain(poolers.iter().map(|one| one.pod)).any(|pod| output.pod_uid == pod.meta.uid)
+            pods.iter()
+                .copied()
+                .chain(poolers.iter().map(|one| one.pod))
+                .any(|pod| output.pod_uid == pod.meta.uid)
         };
         let outputs = snapshot.probes.iter().filter(is_own);
         let mut database = snapshot.around(&sets[0].meta.uid);
         engines::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
-            let AnalysedDatabase { sets, topology } = Analysis::new(&database, criteria).database(&sets);
+            let AnalysedDatabase { sets, topology } =
+                Analysis::new(&database, criteria).database(&sets);
             let mut reports = Report::of_sets(sets);
-            advise::check_commands(&database, criteria, request.container.as_deref(), &mut reports);
+            advise::check_commands(
+                &database,
+                criteria,
+                request.container.as_deref(),
+                &mut reports,
+            );
             (reports, topology)
         })
     };
-    snapshot.databases().into_iter().flat_map(of_database).collect()
+    snapshot
+        .databases()
+        .into_iter()
+        .flat_map(of_database)
+        .collect()
 }
 
 fn describe_contents(objects: &[Value], answers: usize) -> String {
     let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
     for object in objects {
-        *kinds.entry(object["kind"].as_str().unwrap_or_default()).or_default() += 1;
+        *kinds
+            .entry(object["kind"].as_str().unwrap_or_default())
+            .or_default() += 1;
     }
-    let kinds: Vec<String> = kinds.iter().map(|(kind, number)| format!("{number} {kind}")).collect();
-    format!("The snapshot contains {}, and {} of databases.", kinds.join(", "), crate::phrase::count(answers, "answer"))
+    let kinds: Vec<String> = kinds
+        .iter()
+        .map(|(kind, number)| format!("{number} {kind}"))
+        .collect();
+    format!(
+        "The snapshot contains {}, and {} of databases.",
+        kinds.join(", "),
+        crate::phrase::count(answers, "answer")
+    )
 }
 
 /// Writes a file. A new one is readable only by its owner.
@@ -156,40 +227,69 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     let mut options = std::fs::OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create(true).truncate(true).open(path)?.write_all(text.as_bytes())
+    options
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path)?
+        .write_all(text.as_bytes())
 }
 
 fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Failure> {
-    let exists = file
-        .try_exists()
-        .map_err(|error| Failure::new(FailureKind::Usage, format!("cannot access {}: {error}", file.display())))?;
+    let exists = file.try_exists().map_err(|error| {
+        Failure::new(
+            FailureKind::Usage,
+            format!("cannot access {}: {error}", file.display()),
+        )
+    })?;
     if !exists || yes {
         return Ok(());
     }
     if !context.ui.can_ask() {
-        return Err(Failure::new(FailureKind::Usage, format!("{} exists", file.display()))
-            .hint("no terminal to confirm on: pass --yes to overwrite it, or choose another file"));
+        return Err(
+            Failure::new(FailureKind::Usage, format!("{} exists", file.display())).hint(
+                "no terminal to confirm on: pass --yes to overwrite it, or choose another file",
+            ),
+        );
     }
-    if context.ui.confirm(&format!("{} exists: overwrite it?", file.display()))? {
+    if context
+        .ui
+        .confirm(&format!("{} exists: overwrite it?", file.display()))?
+    {
         Ok(())
     } else {
-        Err(Failure::new(FailureKind::Interrupted, "nothing was written"))
+        Err(Failure::new(
+            FailureKind::Interrupted,
+            "nothing was written",
+        ))
     }
 }
 
-/// Whether an object relates to the selected StatefulSets: no pods of other StatefulSets, no PVs of other namespaces.
+/// Whether an object relates to the selected StatefulSets: no pods of other StatefulSets, no PVs of
+/// other namespaces.
 fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
-    let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    let text = |path: &str| {
+        object
+            .pointer(path)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
     let chosen = |name: &str| {
         let namespace = text("/metadata/namespace");
-        snapshot
-            .workloads
-            .iter()
-            .any(|workload| workload.meta.name == name && workload.meta.namespace.as_str() == namespace)
+        snapshot.workloads.iter().any(|workload| {
+            workload.meta.name == name && workload.meta.namespace.as_str() == namespace
+        })
     };
     match text("/kind") {
         "StatefulSet" => chosen(text("/metadata/name")),
-        "Pod" if snapshot.probes.iter().any(|output| output.pod_uid.as_str() == text("/metadata/uid")) => true,
+        "Pod"
+            if snapshot
+                .probes
+                .iter()
+                .any(|output| output.pod_uid.as_str() == text("/metadata/uid")) =>
+        {
+            true
+        }
         "Pod" => snapshot.workloads.iter().any(|workload| {
             workload.ordinal_of(text("/metadata/name")).is_some()
                 && workload.meta.namespace.as_str() == text("/metadata/namespace")
@@ -198,11 +298,17 @@ fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
         "PersistentVolume" => scope.covers(&text("/spec/claimRef/namespace").into()),
         "VolumeAttachment" => {
             let volume = text("/spec/source/persistentVolumeName");
-            snapshot.claims.iter().any(|claim| claim.volume.as_ref().is_some_and(|name| name.as_str() == volume))
+            snapshot.claims.iter().any(|claim| {
+                claim
+                    .volume
+                    .as_ref()
+                    .is_some_and(|name| name.as_str() == volume)
+            })
         }
-        "Event" if text("/involvedObject/kind") == "Pod" => {
-            snapshot.workloads.iter().any(|workload| workload.ordinal_of(text("/involvedObject/name")).is_some())
-        }
+        "Event" if text("/involvedObject/kind") == "Pod" => snapshot
+            .workloads
+            .iter()
+            .any(|workload| workload.ordinal_of(text("/involvedObject/name")).is_some()),
         _ => true,
     }
 }

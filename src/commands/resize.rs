@@ -1,4 +1,5 @@
-//! `resize`: expands the volumes of a StatefulSet with their template, or changes CPU and memory in place.
+//! `resize`: expands the volumes of a StatefulSet with their template, or changes CPU and memory in
+//! place.
 
 use std::time::Duration;
 
@@ -71,23 +72,38 @@ impl TemplateArgs {
         bytes: Option<u64>,
         class: Option<String>,
     ) -> Result<StorageChange, Failure> {
-        let names: Vec<&str> =
-            set.claims_of(&set.pod_name(set.first_ordinal)).into_iter().map(|(volume, _)| volume).collect();
+        let names: Vec<&str> = set
+            .claims_of(&set.pod_name(set.first_ordinal))
+            .into_iter()
+            .map(|(volume, _)| volume)
+            .collect();
         let template = match (&self.pvc, &names[..]) {
             (Some(name), _) if names.contains(&name.as_str()) => name.clone(),
             (None, [only]) => (*only).to_owned(),
             (_, []) => {
-                return Err(Failure::new(FailureKind::Usage, format!("{} has no volumeClaimTemplate", set.display())));
+                return Err(Failure::new(
+                    FailureKind::Usage,
+                    format!("{} has no volumeClaimTemplate", set.display()),
+                ));
             }
             _ => {
-                let failure =
-                    Failure::new(FailureKind::Usage, format!("specify a volumeClaimTemplate of {}", set.display()));
+                let failure = Failure::new(
+                    FailureKind::Usage,
+                    format!("specify a volumeClaimTemplate of {}", set.display()),
+                );
                 return Err(failure.hint(format!("pass --pvc {}", alternatives(&names))));
             }
         };
         Ok(StorageChange {
             keeps_template: self.only_pvcs,
-            ..StorageChange::new(set.name(), VolumeChange { template, bytes, class })
+            ..StorageChange::new(
+                set.name(),
+                VolumeChange {
+                    template,
+                    bytes,
+                    class,
+                },
+            )
         })
     }
 }
@@ -95,17 +111,22 @@ impl TemplateArgs {
 /// Reads a size in bytes. A tiny one has lost its unit.
 pub(super) fn parse_volume_size(text: &str) -> Result<u64, &'static str> {
     let bytes = super::status::parse_size(text).ok().map(|size| size.0);
-    bytes.filter(|bytes| *bytes >= 1 << 20).ok_or("write it with a unit, such as 200Gi")
+    bytes
+        .filter(|bytes| *bytes >= 1 << 20)
+        .ok_or("write it with a unit, such as 200Gi")
 }
 
 /// A request, and perhaps a limit.
 type Amounts = (String, Option<String>);
 
 fn parse_amounts(text: &str, minimum: f64) -> Result<Amounts, &'static str> {
-    let (request, limit) = text.split_once(':').map_or((text, None), |(request, limit)| (request, Some(limit)));
-    let is_valid = |text| parse_quantity(text).is_some_and(|amount| amount.is_finite() && amount >= minimum);
-    let amounts =
-        (is_valid(request) && limit.is_none_or(is_valid)).then(|| (request.to_owned(), limit.map(str::to_owned)));
+    let (request, limit) = text
+        .split_once(':')
+        .map_or((text, None), |(request, limit)| (request, Some(limit)));
+    let is_valid =
+        |text| parse_quantity(text).is_some_and(|amount| amount.is_finite() && amount >= minimum);
+    let amounts = (is_valid(request) && limit.is_none_or(is_valid))
+        .then(|| (request.to_owned(), limit.map(str::to_owned)));
     amounts.ok_or("write CPU as 4, 500m or 2:4, and memory as 16Gi or 8Gi:16Gi")
 }
 
@@ -118,29 +139,51 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let (name, _) = &find_one(&args.names, context, cluster).await?;
     let workload = find_workload(name, context, cluster).await?;
     if args.size.is_some() {
-        let restart_after = args.restart_after.map_or(StorageChange::RESTART_AFTER, to_timeout);
-        let storage = StorageChange { restart_after, ..args.template.change(&workload, args.size, None)? };
+        let restart_after = args
+            .restart_after
+            .map_or(StorageChange::RESTART_AFTER, to_timeout);
+        let storage = StorageChange {
+            restart_after,
+            ..args.template.change(&workload, args.size, None)?
+        };
         return args
             .rolling
-            .change_storage((context, cluster), args.allow.overrides(), RestartKind::Expansion, storage)
+            .change_storage(
+                (context, cluster),
+                args.allow.overrides(),
+                RestartKind::Expansion,
+                storage,
+            )
             .await;
     }
     let mut to = Resources::default();
-    for (name, (request, limit)) in
-        [("cpu", args.cpu), ("memory", args.memory)].into_iter().filter_map(|(name, amounts)| Some((name, amounts?)))
+    for (name, (request, limit)) in [("cpu", args.cpu), ("memory", args.memory)]
+        .into_iter()
+        .filter_map(|(name, amounts)| Some((name, amounts?)))
     {
         to.requests.insert(name.to_owned(), request);
-        to.limits.extend(limit.map(|limit| (name.to_owned(), limit)));
+        to.limits
+            .extend(limit.map(|limit| (name.to_owned(), limit)));
     }
-    let RollingArgs { max_lag, step_timeout, plan } = &args.rolling;
-    let (change, input, criteria) =
-        (plan.change(context, cluster), plan.engine.plan_input(name), plan.engine.criteria(max_lag.0));
+    let RollingArgs {
+        max_lag,
+        step_timeout,
+        plan,
+    } = &args.rolling;
+    let (change, input, criteria) = (
+        plan.change(context, cluster),
+        plan.engine.plan_input(name),
+        plan.engine.criteria(max_lag.0),
+    );
     let set = WorkloadRef::of(&workload);
     let build_plan = async || {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let situation = input.situation(&snapshot, &criteria)?;
         let container = situation.server_container().unwrap_or_default();
-        let (sizes, now) = (container_sizes(cluster, &set, &container).await?, (context.now)());
+        let (sizes, now) = (
+            container_sizes(cluster, &set, &container).await?,
+            (context.now)(),
+        );
         let request = ContainerResize {
             container,
             to: to.clone(),
@@ -149,9 +192,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         };
         let plan = resize_containers(&situation, &request, &sizes, (run_id(now), now))
             .map_err(|refusal| change.refusal_failure(&refusal))?;
-        let hint =
-            "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; `rollout` applies any template";
-        change.validate_on_server(&plan).await.map_err(|failure| failure.hint(hint))?;
+        let hint = "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; \
+                    `rollout` applies any template";
+        change
+            .validate_on_server(&plan)
+            .await
+            .map_err(|failure| failure.hint(hint))?;
         Ok(plan)
     };
     change.plan_and_run(set.clone(), build_plan).await

@@ -16,7 +16,9 @@ use crate::execute::Interrupt;
 use crate::execute::effects::rollout;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
+use crate::model::{
+    Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName,
+};
 use crate::phrase;
 use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
@@ -100,18 +102,34 @@ pub(super) struct RollingArgs {
 pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let (name, member) = match &args.names[..] {
-        [word] if word.starts_with("pod/") || !word.contains('/') => find_member(word, context, &cluster).await?,
+        [word] if word.starts_with("pod/") || !word.contains('/') => {
+            find_member(word, context, &cluster).await?
+        }
         names => (parse_single_name(names)?, None),
     };
-    let kind = if member.is_some() { RestartKind::Member } else { RestartKind::Database };
+    let kind = if member.is_some() {
+        RestartKind::Member
+    } else {
+        RestartKind::Database
+    };
     let select = |situation: &Situation<'_>, _: &Revisions| {
         let rolling = select_pods(situation, kind, member.as_ref(), None);
         match member.as_ref().filter(|_| rolling.pods.is_empty()) {
-            Some(member) => Err(Failure::new(FailureKind::Usage, format!("pod/{member} not found"))),
+            Some(member) => Err(Failure::new(
+                FailureKind::Usage,
+                format!("pod/{member} not found"),
+            )),
             None => Ok(rolling),
         }
     };
-    Box::pin(args.args.rolling.start((context, &cluster), args.args.allow.overrides(), &name, false, select)).await
+    Box::pin(args.args.rolling.start(
+        (context, &cluster),
+        args.args.allow.overrides(),
+        &name,
+        false,
+        select,
+    ))
+    .await
 }
 
 /// Applies the template of a database to its outdated pods.
@@ -121,14 +139,29 @@ pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure
 pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let (name, _) = &find_one(&args.names, context, &cluster).await?;
-    let kind = if args.hold || args.canary { RestartKind::Canary } else { RestartKind::Rollout };
+    let kind = if args.hold || args.canary {
+        RestartKind::Canary
+    } else {
+        RestartKind::Rollout
+    };
     let select = |situation: &Situation<'_>, revisions: &Revisions| {
-        let revert = args.to_revision.as_deref().map(|word| find_revision(revisions, name, word)).transpose()?;
+        let revert = args
+            .to_revision
+            .as_deref()
+            .map(|word| find_revision(revisions, name, word))
+            .transpose()?;
         let mut rolling = select_pods(situation, kind, None, revert);
         rolling.pods.retain(|_| !args.hold);
         Ok(rolling)
     };
-    Box::pin(args.args.rolling.start((context, &cluster), args.args.allow.overrides(), name, true, select)).await
+    Box::pin(args.args.rolling.start(
+        (context, &cluster),
+        args.args.allow.overrides(),
+        name,
+        true,
+        select,
+    ))
+    .await
 }
 
 /// The revisions of the StatefulSets of a database, or why they cannot be read.
@@ -145,7 +178,10 @@ impl RollingArgs {
     ) -> Result<(), Failure> {
         let name = &storage.set.clone();
         let select = |situation: &Situation<'_>, _: &Revisions| {
-            Ok(RollingRestart { storage: Some(storage), ..select_pods(situation, kind, None, None) })
+            Ok(RollingRestart {
+                storage: Some(storage),
+                ..select_pods(situation, kind, None, None)
+            })
         };
         Box::pin(self.start(environment, overrides, name, false, select)).await
     }
@@ -160,30 +196,71 @@ impl RollingArgs {
         select: impl FnOnce(&Situation<'_>, &Revisions) -> Result<RollingRestart, Failure>,
     ) -> Result<(), Failure> {
         let change = &self.plan.change(context, cluster);
-        let (input, criteria) = (&self.plan.engine.plan_input(name), &self.plan.engine.criteria(self.max_lag.0));
-        let sets: Vec<_> = find_database(name, context, cluster).await?.iter().map(WorkloadRef::of).collect();
-        let mut journals = context.journals(cluster, sets[0].clone(), &self.plan.change.journal_args).await;
+        let (input, criteria) = (
+            &self.plan.engine.plan_input(name),
+            &self.plan.engine.criteria(self.max_lag.0),
+        );
+        let sets: Vec<_> = find_database(name, context, cluster)
+            .await?
+            .iter()
+            .map(WorkloadRef::of)
+            .collect();
+        let mut journals = context
+            .journals(cluster, sets[0].clone(), &self.plan.change.journal_args)
+            .await;
         journals.include(sets.clone());
         change.ensure_no_unfinished_run(&journals, None).await?;
-        let revisions = if is_rollout { read_revisions(cluster, &sets).await } else { Ok(Vec::new()) };
+        let revisions = if is_rollout {
+            read_revisions(cluster, &sets).await
+        } else {
+            Ok(Vec::new())
+        };
         let mut collected = input.collect(context, cluster, criteria).await?;
         let scope = context.one_namespace(cluster)?;
-        read_diagnostics(cluster, &scope, criteria, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
+        read_diagnostics(
+            cluster,
+            &scope,
+            criteria,
+            Diagnostics::WithOutput,
+            Keep::Nothing,
+            &mut collected,
+        )
+        .await?;
         let snapshot = collected.snapshot;
         let situation = input.situation(&snapshot, criteria)?;
         let step_timeout = self.step_timeout.map(to_timeout);
-        let mut rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
+        let mut rolling = RollingRestart {
+            step_timeout,
+            ..select(&situation, &revisions)?
+        };
         let changes = template_changes(&snapshot, &rolling, &revisions);
         rolling.changes_startup = changes.iter().any(|(_, changes_startup)| *changes_startup);
         if !situation.is_ready() {
-            let runs = journals.runs().await.map_err(|error| super::journal_args::journal_failure(&error))?;
-            rolling.last_promoted = runs.last_promotion().and_then(|run| run.plan.goal.new_primary()).cloned();
+            let runs = journals
+                .runs()
+                .await
+                .map_err(|error| super::journal_args::journal_failure(&error))?;
+            rolling.last_promoted = runs
+                .last_promotion()
+                .and_then(|run| run.plan.goal.new_primary())
+                .cloned();
         }
         let restart = Restart { rolling, overrides };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));
-        let rolling = Rolling { change, input, criteria, restart };
-        Box::pin(rolling.run(snapshot.clone(), findings, &mut journals, &Interrupt::default())).await
+        let rolling = Rolling {
+            change,
+            input,
+            criteria,
+            restart,
+        };
+        Box::pin(rolling.run(
+            snapshot.clone(),
+            findings,
+            &mut journals,
+            &Interrupt::default(),
+        ))
+        .await
     }
 }
 
@@ -198,56 +275,133 @@ pub(super) async fn resume(
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
-    let change = &Change { unverified: plan.unverified, probe_timeout: plan.probe_timeout, ..*change };
+    let change = &Change {
+        unverified: plan.unverified,
+        probe_timeout: plan.probe_timeout,
+        ..*change
+    };
 
-    let name = rolling.storage.as_ref().map_or(&plan.workload.name, |storage| &storage.set).clone();
+    let name = rolling
+        .storage
+        .as_ref()
+        .map_or(&plan.workload.name, |storage| &storage.set)
+        .clone();
     if plan.statefulsets().all(|set| set.name != name) {
-        return Err(Failure::new(FailureKind::Refused, format!("run {} refers to another database", plan.id)));
+        return Err(Failure::new(
+            FailureKind::Refused,
+            format!("run {} refers to another database", plan.id),
+        ));
     }
-    let input = &PlanInput { name, ..PlanInput::of(plan) };
-    let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
-    let words = plan.accepted.iter().filter_map(|one| one.rule.allow()).chain(further_overrides.iter().copied());
-    let restart = Restart { rolling: rolling.clone(), overrides: Overrides::Given(words.collect()) };
+    let input = &PlanInput {
+        name,
+        ..PlanInput::of(plan)
+    };
+    let criteria = &Criteria {
+        max_lag_bytes: plan.max_lag_bytes,
+        engine: Some(plan.engine.clone()),
+    };
+    let words = plan
+        .accepted
+        .iter()
+        .filter_map(|one| one.rule.allow())
+        .chain(further_overrides.iter().copied());
+    let restart = Restart {
+        rolling: rolling.clone(),
+        overrides: Overrides::Given(words.collect()),
+    };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
-    Box::pin(Rolling { change, input, criteria, restart }.run(snapshot, Vec::new(), journals, interrupt)).await
+    Box::pin(
+        Rolling {
+            change,
+            input,
+            criteria,
+            restart,
+        }
+        .run(snapshot, Vec::new(), journals, interrupt),
+    )
+    .await
 }
 
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
     let mut found = Vec::new();
     for set in sets {
-        found.extend(rollout::revisions(cluster, set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
+        found.extend(
+            rollout::revisions(cluster, set)
+                .await?
+                .into_iter()
+                .map(|revision| (set.name.clone(), revision)),
+        );
     }
     Ok(found)
 }
 
 /// Finds the revision of `--to-revision`, with its StatefulSet. Numbers count for each StatefulSet.
-fn find_revision(revisions: &Revisions, name: &WorkloadName, word: &str) -> Result<(Revert, String), Failure> {
+fn find_revision(
+    revisions: &Revisions,
+    name: &WorkloadName,
+    word: &str,
+) -> Result<(Revert, String), Failure> {
     let all = revisions.as_ref().map_err(Clone::clone)?;
     let is_named = all.iter().any(|(set, _)| set == name);
     let own = || all.iter().filter(|(set, _)| !is_named || set == name);
-    if let [(set, revision)] = own().filter(|(_, revision)| revision.is_called(word)).collect::<Vec<_>>()[..] {
+    if let [(set, revision)] = own()
+        .filter(|(_, revision)| revision.is_called(word))
+        .collect::<Vec<_>>()[..]
+    {
         let images = revision.images();
-        let later =
-            all.iter().filter(|(own, one)| own == set && one.number > revision.number && one.images() != images);
+        let later = all.iter().filter(|(own, one)| {
+            own == set && one.number > revision.number && one.images() != images
+        });
         let passed = later.map(|(_, one)| one.name.clone()).collect();
-        return Ok((Revert { set: set.clone(), images, passed, from: None }, revision.name.clone()));
+        return Ok((
+            Revert {
+                set: set.clone(),
+                images,
+                passed,
+                from: None,
+            },
+            revision.name.clone(),
+        ));
     }
-    let known: Vec<String> = own().map(|(_, revision)| format!("{} ({})", revision.name, revision.number)).collect();
-    Err(Failure::new(FailureKind::Usage, format!("{word} does not name one revision of {name}"))
-        .hint(format!("its revisions are {}", phrase::list(&known))))
+    let known: Vec<String> = own()
+        .map(|(_, revision)| format!("{} ({})", revision.name, revision.number))
+        .collect();
+    Err(Failure::new(
+        FailureKind::Usage,
+        format!("{word} does not name one revision of {name}"),
+    )
+    .hint(format!("its revisions are {}", phrase::list(&known))))
 }
 
 fn revision<'r>(revisions: &'r Revisions, name: &str) -> Option<&'r Revision> {
-    revisions.iter().flatten().map(|(_, revision)| revision).find(|revision| revision.name == name)
+    revisions
+        .iter()
+        .flatten()
+        .map(|(_, revision)| revision)
+        .find(|revision| revision.name == name)
 }
 
-/// Describes how the revisions of the pods differ from the one that they get, each with whether that may change how they start.
-fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &Revisions) -> Vec<(String, bool)> {
+/// Describes how the revisions of the pods differ from the one that they get, each with whether
+/// that may change how they start.
+fn template_changes(
+    snapshot: &Snapshot,
+    rolling: &RollingRestart,
+    revisions: &Revisions,
+) -> Vec<(String, bool)> {
     let pairs = |set: &Workload| {
-        let to = rolling.revisions.get(&set.name()).filter(|_| rolling.kind.is_rollout())?;
+        let to = rolling
+            .revisions
+            .get(&set.name())
+            .filter(|_| rolling.kind.is_rollout())?;
         let pods = snapshot.pods_of(&[set]);
-        let old = pods.iter().filter_map(|pod| pod.revision()).filter(|from| from != to);
-        Some(old.map(|from| (from.to_owned(), to)).collect::<BTreeSet<_>>())
+        let old = pods
+            .iter()
+            .filter_map(|pod| pod.revision())
+            .filter(|from| from != to);
+        Some(
+            old.map(|from| (from.to_owned(), to))
+                .collect::<BTreeSet<_>>(),
+        )
     };
     let describe = |(from, to): (String, &String)| {
         let both = revision(revisions, &from).zip(revision(revisions, to));
@@ -256,21 +410,38 @@ fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &R
             (None, Err(why)) => vec![format!("the changes are unknown ({why})")],
             (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
         };
-        let more = changes.len().checked_sub(SHOWN_LINES + 1).map(|more| format!("and {} more", more + 1));
+        let more = changes
+            .len()
+            .checked_sub(SHOWN_LINES + 1)
+            .map(|more| format!("and {} more", more + 1));
         let shown: Vec<String> = changes.into_iter().take(SHOWN_LINES).chain(more).collect();
         (
             format!("from revision {from} to {to}: {}", shown.join("; ")),
             both.is_none_or(|(from, to)| !from.starts_like(to)),
         )
     };
-    snapshot.workloads.iter().filter_map(pairs).flatten().map(describe).collect()
+    snapshot
+        .workloads
+        .iter()
+        .filter_map(pairs)
+        .flatten()
+        .map(describe)
+        .collect()
 }
 
 /// Describes why pods are not ready, with the last lines of the log of the first one.
-async fn broken_pods(cluster: &Cluster, situation: &Situation<'_>, snapshot: &Snapshot) -> Vec<String> {
+async fn broken_pods(
+    cluster: &Cluster,
+    situation: &Situation<'_>,
+    snapshot: &Snapshot,
+) -> Vec<String> {
     let pods = snapshot.pods_of(&situation.statefulsets().collect::<Vec<_>>());
-    let mut unready = pods.into_iter().filter(|pod| !pod.is_ready() && pod.meta.deleting.is_none());
-    let Some(pod) = unready.next() else { return Vec::new() };
+    let mut unready = pods
+        .into_iter()
+        .filter(|pod| !pod.is_ready() && pod.meta.deleting.is_none());
+    let Some(pod) = unready.next() else {
+        return Vec::new();
+    };
     let mut lines = Vec::from_iter(situation.problem_of(&pod.name()));
     lines.extend(last_log_lines(cluster, pod).await);
     lines.extend(unready.filter_map(|pod| situation.problem_of(&pod.name())));
@@ -282,11 +453,23 @@ async fn last_log_lines(cluster: &Cluster, pod: &Pod) -> Vec<String> {
     let has_log = |state: &&ContainerState| {
         !state.ready && (state.last_end.is_some() || !matches!(state.now, Phase::Waiting { .. }))
     };
-    let Some(container) = pod.container_states.iter().find(has_log) else { return Vec::new() };
-    match cluster.log_tail(pod, &container.name, matches!(container.now, Phase::Waiting { .. })).await {
+    let Some(container) = pod.container_states.iter().find(has_log) else {
+        return Vec::new();
+    };
+    match cluster
+        .log_tail(
+            pod,
+            &container.name,
+            matches!(container.now, Phase::Waiting { .. }),
+        )
+        .await
+    {
         Ok(log) => {
             let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
-            lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().map(|line| format!("| {line}")).collect()
+            lines[lines.len().saturating_sub(SHOWN_LINES)..]
+                .iter()
+                .map(|line| format!("| {line}"))
+                .collect()
         }
         Err(why) => vec![format!("its log is unknown ({why})")],
     }

@@ -26,13 +26,15 @@ use crate::view::{Layout, Screen, history, json};
 /// Arguments of `resume` and `undo`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Args {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: the one with an unfinished run]
+    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: the one with an unfinished
+    /// run]
     #[arg(value_name = "NAME", num_args = 0..=2)]
     names: Vec<String>,
     /// ID of the run [default: the latest run that can be resumed or undone]
     #[arg(long, value_name = "ID")]
     run: Option<String>,
-    /// Volume on which a member continues after a migration or an exchange, if it may have written to more than one
+    /// Volume on which a member continues after a migration or an exchange, if it may have written
+    /// to more than one
     #[arg(long, value_enum, value_name = "old|new|current")]
     volume: Option<VolumeChoice>,
     #[command(flatten)]
@@ -69,7 +71,8 @@ pub struct ResumeArgs {
   # Close an unfinished run, and keep its changes
   kubectl stateful undo db --abandon")]
 pub struct UndoArgs {
-    /// Abandon an unfinished run or undo: skip its remaining steps, and keep the changes made so far
+    /// Abandon an unfinished run or undo: skip its remaining steps, and keep the changes made so
+    /// far
     #[arg(long, conflicts_with_all = ["allow", "volume"])]
     abandon: bool,
     #[command(flatten)]
@@ -124,15 +127,32 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         probe_timeout: None,
         snapshot: false,
     };
-    let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+    let mut journals =
+        open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     // A sequence can also stop between two of its runs.
-    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-    let latest = found.readable().next_back().filter(|_| found.unfinished().is_none());
-    let paused = latest.filter(|run| run.plan.part_of.is_some() && !matches!(run.status(), RunStatus::Undone { .. }));
+    let found = journals
+        .runs()
+        .await
+        .map_err(|error| journal_failure(&error))?;
+    let latest = found
+        .readable()
+        .next_back()
+        .filter(|_| found.unfinished().is_none());
+    let paused = latest.filter(|run| {
+        run.plan.part_of.is_some() && !matches!(run.status(), RunStatus::Undone { .. })
+    });
     let can_continue = |run: &Run| run.is_unfinished() || Some(run) == paused;
-    let mut run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", can_continue).await?;
+    let mut run = select_run(
+        &context.ui,
+        &mut journals,
+        args.run.as_deref(),
+        "continued",
+        can_continue,
+    )
+    .await?;
     change.require_named(&run, args.run.is_some(), &journals)?;
-    // A migrated member may have started on its new volumes since the undo was interrupted: then the migration itself continues.
+    // A migrated member may have started on its new volumes since the undo was interrupted: then
+    // the migration itself continues.
     if run.plan.stage(Stage::SwapBack).is_some()
         && change.applies_changes()
         && allow.allow.is_empty()
@@ -140,30 +160,68 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         && args.run.is_none()
     {
         Box::pin(change.close_if_too_late(&run.plan, &journals)).await;
-        run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
+        run = select_run(
+            &context.ui,
+            &mut journals,
+            None,
+            "continued",
+            Run::is_unfinished,
+        )
+        .await?;
         change.require_named(&run, false, &journals)?;
     }
     let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
-        Box::pin(change.resume(&run, (&allow.overrides(), args.volume), &journals, interrupt)).await?;
+        Box::pin(change.resume(
+            &run,
+            (&allow.overrides(), args.volume),
+            &journals,
+            interrupt,
+        ))
+        .await?;
     }
-    let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
+    let continues = !run.is_unfinished()
+        || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
     let Some(sequence) = run.plan.part_of.as_ref().filter(|_| continues) else {
         return Ok(());
     };
     if let Some(part) = sequence.foreign_part().filter(|_| !is_trusted) {
-        let message = format!("run {} was not recorded on this machine, and names {part}", run.plan.id);
-        let command = if run.plan.drain().is_some() { "drain" } else { "migrate" };
+        let message = format!(
+            "run {} was not recorded on this machine, and names {part}",
+            run.plan.id
+        );
+        let command = if run.plan.drain().is_some() {
+            "drain"
+        } else {
+            "migrate"
+        };
         let hint = format!("repeat the `{command}` command for the remaining members");
         return Err(Failure::new(FailureKind::Refused, message).hint(hint));
     }
     let resume = resume_hint(&journals.workload, journals.location);
-    let hint = format!("the {} is only partly done; before any other change, you can {resume}", sequence.noun());
-    let result = Box::pin(continue_sequence(&change, (&run.plan, sequence), &allow, &mut journals, interrupt)).await;
+    let hint = format!(
+        "the {} is only partly done; before any other change, you can {resume}",
+        sequence.noun()
+    );
+    let result = Box::pin(continue_sequence(
+        &change,
+        (&run.plan, sequence),
+        &allow,
+        &mut journals,
+        interrupt,
+    ))
+    .await;
     // A refusal has its own way out in its details.
-    let is_declined = |failure: &Failure| failure.kind == FailureKind::Refused && failure.objections.is_empty();
-    result.map_err(|failure| if is_declined(&failure) { failure.hint(hint) } else { failure })
+    let is_declined =
+        |failure: &Failure| failure.kind == FailureKind::Refused && failure.objections.is_empty();
+    result.map_err(|failure| {
+        if is_declined(&failure) {
+            failure.hint(hint)
+        } else {
+            failure
+        }
+    })
 }
 
 /// Starts the command again that a run is a part of, for what remains after that run.
@@ -174,18 +232,36 @@ async fn continue_sequence(
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
-    let workload = async || find_workload(&plan.workload.name, change.context, change.cluster).await;
+    let workload =
+        async || find_workload(&plan.workload.name, change.context, change.cluster).await;
     let migrations = |options| Migrations::resumed(change, plan, options, allow.overrides());
     match sequence {
         Sequence::Rolling(rolling) => {
-            Box::pin(super::restart::resume(change, (plan, rolling), &allow.allow, journals, interrupt)).await
+            Box::pin(super::restart::resume(
+                change,
+                (plan, rolling),
+                &allow.allow,
+                journals,
+                interrupt,
+            ))
+            .await
         }
         Sequence::Migration { pod, options } => {
             Box::pin(migrations(options).migrate(&workload().await?, pod, interrupt)).await
         }
         Sequence::Drain(drain) => {
-            let scope = if drain.all_namespaces { Scope::All } else { Scope::One(plan.workload.namespace.clone()) };
-            Box::pin(super::drain::drain(migrations(&drain.options), drain, scope, interrupt)).await
+            let scope = if drain.all_namespaces {
+                Scope::All
+            } else {
+                Scope::One(plan.workload.namespace.clone())
+            };
+            Box::pin(super::drain::drain(
+                migrations(&drain.options),
+                drain,
+                scope,
+                interrupt,
+            ))
+            .await
         }
     }
 }
@@ -195,7 +271,11 @@ async fn continue_sequence(
 /// # Errors
 /// If there is none, or it cannot be undone.
 pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
-    let UndoArgs { abandon, allow, args } = args;
+    let UndoArgs {
+        abandon,
+        allow,
+        args,
+    } = args;
     let cluster = Cluster::connect(&context.connect).await?;
     let change = Change {
         context,
@@ -205,23 +285,48 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         probe_timeout: None,
         snapshot: false,
     };
-    let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+    let mut journals =
+        open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     // It fails for a StatefulSet that only `resume` can create again.
     let current = find_database(&journals.workload.name, context, &cluster).await?;
     if abandon {
-        let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "abandoned", Run::is_unfinished).await?;
+        let run = select_run(
+            &context.ui,
+            &mut journals,
+            args.run.as_deref(),
+            "abandoned",
+            Run::is_unfinished,
+        )
+        .await?;
         return change.abandon(&run, &journals).await;
     }
-    // An abandoned run is selected and refused: its changes stay, so the run before it is not the latest change.
-    let is_in_effect =
-        |run: &Run| !matches!(run.plan.goal, Goal::Undo { .. }) && !matches!(run.status(), RunStatus::Undone { .. });
-    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", is_in_effect).await?;
-    if current.iter().all(|set| set.meta.uid != run.plan.workload.uid) {
-        let message = format!("\"{}\" cannot be undone, because the StatefulSet was recreated", run.plan.goal);
+    // An abandoned run is selected and refused: its changes stay, so the run before it is not the
+    // latest change.
+    let is_in_effect = |run: &Run| {
+        !matches!(run.plan.goal, Goal::Undo { .. })
+            && !matches!(run.status(), RunStatus::Undone { .. })
+    };
+    let run = select_run(
+        &context.ui,
+        &mut journals,
+        args.run.as_deref(),
+        "undone",
+        is_in_effect,
+    )
+    .await?;
+    if current
+        .iter()
+        .all(|set| set.meta.uid != run.plan.workload.uid)
+    {
+        let message = format!(
+            "\"{}\" cannot be undone, because the StatefulSet was recreated",
+            run.plan.goal
+        );
         let hint = if run.is_unfinished() {
             resume_hint(&journals.workload, journals.location)
         } else {
-            "`migrate` with --size or --storage-class copies the data back to volumes as before".to_owned()
+            "`migrate` with --size or --storage-class copies the data back to volumes as before"
+                .to_owned()
         };
         return Err(Failure::refused(message).hint(hint));
     }
@@ -246,34 +351,58 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     }
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
-        let workloads =
-            all_runs(&context.namespaces.scope(&cluster), args.journal_args.location(), context, &cluster).await?;
+        let workloads = all_runs(
+            &context.namespaces.scope(&cluster),
+            args.journal_args.location(),
+            context,
+            &cluster,
+        )
+        .await?;
         if workloads.is_empty() {
-            context.ui.status(if context.namespaces.scope(&cluster) == Scope::All {
-                "there are no runs"
-            } else {
-                "there are no runs in this namespace"
-            });
+            context
+                .ui
+                .status(if context.namespaces.scope(&cluster) == Scope::All {
+                    "there are no runs"
+                } else {
+                    "there are no runs in this namespace"
+                });
         }
-        for (WorkloadRef { name, namespace, .. }, found) in workloads {
+        for (
+            WorkloadRef {
+                name, namespace, ..
+            },
+            found,
+        ) in workloads
+        {
             let title = format!("statefulset/{name} in {namespace}\n");
-            let (Written::All | Written::ReaderGone) =
-                context.ui.print(&(title + &render_history(found, &screen) + "\n"))?;
+            let (Written::All | Written::ReaderGone) = context
+                .ui
+                .print(&(title + &render_history(found, &screen) + "\n"))?;
         }
         return Ok(());
     }
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let detail = if journals.is_own(&run) { Detail::Checks } else { Detail::Operations };
+        let detail = if journals.is_own(&run) {
+            Detail::Checks
+        } else {
+            Detail::Operations
+        };
         let text = plan::plan(&run.plan, detail, &screen) + "\n" + &plan::run(&run, &screen);
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }
-    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    let found = journals
+        .runs()
+        .await
+        .map_err(|error| journal_failure(&error))?;
     warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
     if found.runs.is_empty() {
-        context.ui.status(&format!("statefulset/{} has no run", journals.workload.name));
+        context.ui.status(&format!(
+            "statefulset/{} has no run",
+            journals.workload.name
+        ));
         return Ok(());
     }
     let (Written::All | Written::ReaderGone) = context.ui.print(&render_history(found, &screen))?;
@@ -288,22 +417,39 @@ async fn print_run_list(
     cluster: &Cluster,
 ) -> Result<(), Failure> {
     let mut runs: Vec<StoredRun> = if args.names.is_empty() {
-        let workloads =
-            all_runs(&context.namespaces.scope(cluster), args.journal_args.location(), context, cluster).await?;
-        workloads.into_iter().flat_map(|(_, found)| found.runs).collect()
+        let workloads = all_runs(
+            &context.namespaces.scope(cluster),
+            args.journal_args.location(),
+            context,
+            cluster,
+        )
+        .await?;
+        workloads
+            .into_iter()
+            .flat_map(|(_, found)| found.runs)
+            .collect()
     } else {
         let journals = open_journals(&args.names, &args.journal_args, context, cluster).await?;
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let found = journals
+            .runs()
+            .await
+            .map_err(|error| journal_failure(&error))?;
         warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
         found.runs
     };
     if let Some(id) = &args.run {
         runs.retain(|stored| stored.id == *id);
         if runs.is_empty() {
-            return Err(Failure::new(FailureKind::Usage, format!("run {id} not found")));
+            return Err(Failure::new(
+                FailureKind::Usage,
+                format!("run {id} not found"),
+            ));
         }
     }
-    let list = RunList::new(runs.into_iter().map(|stored| (stored.workload.clone(), history_line(stored))));
+    let list = RunList::new(
+        runs.into_iter()
+            .map(|stored| (stored.workload.clone(), history_line(stored))),
+    );
     let text = match format {
         HistoryFormat::Json => json::document(&list),
         HistoryFormat::Yaml => json::yaml_document(&list),
@@ -313,8 +459,16 @@ async fn print_run_list(
     Ok(())
 }
 
-fn history_line(StoredRun { id, run, location, .. }: StoredRun) -> history::Line {
-    history::Line { id, run, local: location == JournalLocation::Local }
+fn history_line(
+    StoredRun {
+        id, run, location, ..
+    }: StoredRun,
+) -> history::Line {
+    history::Line {
+        id,
+        run,
+        local: location == JournalLocation::Local,
+    }
 }
 
 /// The runs of one StatefulSet as a table.
@@ -336,32 +490,64 @@ async fn open_journals<'c>(
             Ok(sets) => sets.iter().map(WorkloadRef::of).collect(),
             Err(failure) if failure.kind != FailureKind::Locked => return Err(failure),
             Err(failure) => {
-                let deleted = context.deleted_by_runs(cluster, &context.one_namespace(cluster)?).await;
-                vec![deleted.into_iter().find(|set| set.name == *name).ok_or(failure)?]
+                let deleted = context
+                    .deleted_by_runs(cluster, &context.one_namespace(cluster)?)
+                    .await;
+                vec![
+                    deleted
+                        .into_iter()
+                        .find(|set| set.name == *name)
+                        .ok_or(failure)?,
+                ]
             }
         },
         [] => vec![single_unfinished_workload(
-            all_runs(&context.one_namespace(cluster)?, journal_args.location(), context, cluster).await?,
+            all_runs(
+                &context.one_namespace(cluster)?,
+                journal_args.location(),
+                context,
+                cluster,
+            )
+            .await?,
         )?],
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
-    let mut journals = context.journals(cluster, sets[0].clone(), journal_args).await;
+    let mut journals = context
+        .journals(cluster, sets[0].clone(), journal_args)
+        .await;
     journals.include(sets);
     Ok(journals)
 }
 
 /// Finds the one StatefulSet with an unfinished run.
-fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Result<WorkloadRef, Failure> {
-    let mut open: Vec<WorkloadRef> =
-        workloads.into_iter().filter(|(_, found)| found.unfinished().is_some()).map(|(workload, _)| workload).collect();
-    let names: Vec<String> = open.iter().map(|workload| workload.name.to_string()).collect();
+fn single_unfinished_workload(
+    workloads: Vec<(WorkloadRef, StoredRuns)>,
+) -> Result<WorkloadRef, Failure> {
+    let mut open: Vec<WorkloadRef> = workloads
+        .into_iter()
+        .filter(|(_, found)| found.unfinished().is_some())
+        .map(|(workload, _)| workload)
+        .collect();
+    let names: Vec<String> = open
+        .iter()
+        .map(|workload| workload.name.to_string())
+        .collect();
     match (open.pop(), names.as_slice()) {
         (Some(only), [_]) => Ok(only),
-        (None, _) => Err(Failure::new(FailureKind::Usage, "no run of this namespace is unfinished")
-            .hint("pass -n for another namespace, or a StatefulSet; `kubectl stateful history` lists all runs")),
+        (None, _) => {
+            Err(
+                Failure::new(FailureKind::Usage, "no run of this namespace is unfinished").hint(
+                    "pass -n for another namespace, or a StatefulSet; `kubectl stateful history` \
+                     lists all runs",
+                ),
+            )
+        }
         (Some(_), several) => Err(Failure::new(
             FailureKind::Usage,
-            format!("several StatefulSets have an unfinished run: {}", phrase::list(several)),
+            format!(
+                "several StatefulSets have an unfinished run: {}",
+                phrase::list(several)
+            ),
         )
         .hint("specify one of them")),
     }
@@ -374,19 +560,29 @@ async fn all_runs(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let sets: Vec<_> = read_statefulsets(cluster, scope).await?.workloads.iter().map(WorkloadRef::of).collect();
+    let sets: Vec<_> = read_statefulsets(cluster, scope)
+        .await?
+        .workloads
+        .iter()
+        .map(WorkloadRef::of)
+        .collect();
     if *scope != Scope::All {
         return runs_in_namespace((scope, sets), location, context, cluster).await;
     }
-    let by_namespace = sets.into_iter().into_group_map_by(|set| set.namespace.clone());
+    let by_namespace = sets
+        .into_iter()
+        .into_group_map_by(|set| set.namespace.clone());
     let mut found = Vec::new();
     for (namespace, sets) in BTreeMap::from_iter(by_namespace) {
-        found.extend(runs_in_namespace((&Scope::One(namespace), sets), location, context, cluster).await?);
+        found.extend(
+            runs_in_namespace((&Scope::One(namespace), sets), location, context, cluster).await?,
+        );
     }
     Ok(found)
 }
 
-/// The runs of the StatefulSets of one namespace. The number of requests does not depend on their number.
+/// The runs of the StatefulSets of one namespace. The number of requests does not depend on their
+/// number.
 async fn runs_in_namespace(
     (scope, mut workloads): (&Scope, Vec<WorkloadRef>),
     location: JournalLocation,
@@ -400,13 +596,23 @@ async fn runs_in_namespace(
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location)
         .await
         .map_err(|error| journal_failure(&error))?;
-    warn_unreadable_journals(&context.ui, found.first().and_then(|found| found.cluster_unreadable.as_deref()));
-    let mut found: Vec<_> = workloads.into_iter().zip(found).filter(|(_, found)| !found.runs.is_empty()).collect();
+    warn_unreadable_journals(
+        &context.ui,
+        found
+            .first()
+            .and_then(|found| found.cluster_unreadable.as_deref()),
+    );
+    let mut found: Vec<_> = workloads
+        .into_iter()
+        .zip(found)
+        .filter(|(_, found)| !found.runs.is_empty())
+        .collect();
     found.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
     Ok(found)
 }
 
-/// Finds the run with this ID, or else the newest eligible one. From then on its journal is continued where it is kept.
+/// Finds the run with this ID, or else the newest eligible one. From then on its journal is
+/// continued where it is kept.
 async fn select_run(
     ui: &Ui,
     journals: &mut Journals<'_>,
@@ -414,18 +620,34 @@ async fn select_run(
     action: &str,
     is_eligible: impl Fn(&Run) -> bool,
 ) -> Result<Run, Failure> {
-    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    let found = journals
+        .runs()
+        .await
+        .map_err(|error| journal_failure(&error))?;
     warn_unreadable_journals(ui, found.cluster_unreadable.as_deref());
     let workload = &journals.workload.clone();
-    let hint =
-        format!("`{}` lists the runs", kubectl("stateful history {} -n {}", &[&workload.name, &workload.namespace]));
+    let hint = format!(
+        "`{}` lists the runs",
+        kubectl(
+            "stateful history {} -n {}",
+            &[&workload.name, &workload.namespace]
+        )
+    );
     let none = |message: String| Failure::new(FailureKind::Usage, message).hint(hint.clone());
     let chosen = match id {
         Some(id) => found.runs.iter().find(|stored| stored.id == id),
-        None => found.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, &is_eligible)),
+        None => found
+            .runs
+            .iter()
+            .rev()
+            .find(|stored| stored.run.as_ref().map_or(true, &is_eligible)),
     };
-    let chosen =
-        chosen.ok_or_else(|| none(format!("statefulset/{} has no run that can be {action}", workload.name)))?;
+    let chosen = chosen.ok_or_else(|| {
+        none(format!(
+            "statefulset/{} has no run that can be {action}",
+            workload.name
+        ))
+    })?;
     journals.focus(chosen.workload.clone());
     let run = chosen.run.clone().map_err(|error| {
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
@@ -435,11 +657,18 @@ async fn select_run(
                     "or abandon it: `{}`",
                     kubectl(
                         "delete configmap {} -n {}",
-                        &[&journals.configmap_name(&chosen.id), &journals.storage_namespace()]
+                        &[
+                            &journals.configmap_name(&chosen.id),
+                            &journals.storage_namespace()
+                        ]
                     )
                 ),
                 JournalLocation::Local => {
-                    format!("or abandon it: delete {}.local.jsonl below ~/.local/state/kubectl-stateful", chosen.id)
+                    format!(
+                        "or abandon it: delete {}.local.jsonl below \
+                         ~/.local/state/kubectl-stateful",
+                        chosen.id
+                    )
                 }
             })
     })?;

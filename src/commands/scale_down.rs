@@ -30,7 +30,12 @@ pub struct Args {
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New number of replicas
-    #[arg(long, value_name = "N", required_unless_present = "by", conflicts_with = "by")]
+    #[arg(
+        long,
+        value_name = "N",
+        required_unless_present = "by",
+        conflicts_with = "by"
+    )]
     replicas: Option<u32>,
     /// Number of replicas to remove
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
@@ -49,7 +54,8 @@ pub struct Args {
     /// Maximum lag at which a remaining replica counts as up to date, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
-    /// Maximum rate at which a Kafka broker sends or receives reassigned partitions, in bytes per second [default: no limit]
+    /// Maximum rate at which a Kafka broker sends or receives reassigned partitions, in bytes per
+    /// second [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     throttle: Option<u64>,
     /// Timeout of each step [default: the pod's grace period plus 5m]
@@ -62,7 +68,11 @@ pub struct Args {
 /// Parses a number of bytes per second. With 0, no data would ever move.
 fn parse_rate(text: &str) -> Result<u64, String> {
     let Size(rate) = super::status::parse_size(text)?;
-    if rate == 0 { Err("it must be more than 0".to_owned()) } else { Ok(rate) }
+    if rate == 0 {
+        Err("it must be more than 0".to_owned())
+    } else {
+        Ok(rate)
+    }
 }
 
 /// Scales down a StatefulSet.
@@ -77,7 +87,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
     let Some(to) = desired_replicas(&args, workload.replicas)? else {
-        context.nothing_to_do(&format!("{name} already has {} replicas: nothing to do", workload.replicas));
+        context.nothing_to_do(&format!(
+            "{name} already has {} replicas: nothing to do",
+            workload.replicas
+        ));
         return Ok(());
     };
     let request = ScaleDown {
@@ -88,9 +101,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         step_timeout: args.step_timeout.map(to_timeout),
         throttle: args.throttle,
     };
-    let build_plan =
-        async || build_plan(&change, &input, &criteria, &request, &input.read(context, &cluster, &criteria).await?);
-    change.plan_and_run(WorkloadRef::of(&workload), build_plan).await
+    let build_plan = async || {
+        build_plan(
+            &change,
+            &input,
+            &criteria,
+            &request,
+            &input.read(context, &cluster, &criteria).await?,
+        )
+    };
+    change
+        .plan_and_run(WorkloadRef::of(&workload), build_plan)
+        .await
 }
 
 fn build_plan(
@@ -107,7 +129,8 @@ fn build_plan(
         return Err(Failure::refused(message));
     }
     let now = (change.context.now)();
-    scale_down(&situation, request, run_id(now), now).map_err(|refusal| change.refusal_failure(&refusal))
+    scale_down(&situation, request, run_id(now), now)
+        .map_err(|refusal| change.refusal_failure(&refusal))
 }
 
 /// The new number of replicas; `None` if the StatefulSet has it already.
@@ -120,15 +143,22 @@ fn desired_replicas(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
     let to = match (args.replicas, args.by) {
         (Some(to), _) => to,
         (None, by) => now.checked_sub(by.unwrap_or_default()).ok_or_else(|| {
-            Failure::new(FailureKind::Usage, format!("--by {} exceeds the current {now} replicas", by.unwrap_or(0)))
+            Failure::new(
+                FailureKind::Usage,
+                format!(
+                    "--by {} exceeds the current {now} replicas",
+                    by.unwrap_or(0)
+                ),
+            )
         })?,
     };
     match to {
         to if to == now => Ok(None),
-        to if to > now => {
-            Err(Failure::new(FailureKind::Usage, format!("{to} is more than the current {now} replicas"))
-                .hint("use `scale-up`"))
-        }
+        to if to > now => Err(Failure::new(
+            FailureKind::Usage,
+            format!("{to} is more than the current {now} replicas"),
+        )
+        .hint("use `scale-up`")),
         to => Ok(Some(to)),
     }
 }

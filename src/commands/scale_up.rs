@@ -32,12 +32,18 @@ pub struct Args {
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New number of replicas
-    #[arg(long, value_name = "N", required_unless_present = "by", conflicts_with = "by")]
+    #[arg(
+        long,
+        value_name = "N",
+        required_unless_present = "by",
+        conflicts_with = "by"
+    )]
     replicas: Option<u32>,
     /// Number of replicas to add
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
     by: Option<u32>,
-    /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of each, unless --yes is given
+    /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of
+    /// each, unless --yes is given
     #[arg(long)]
     delete_pvcs: bool,
     #[command(flatten)]
@@ -67,19 +73,35 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
     let (from, workload_ref) = (workload.replicas, WorkloadRef::of(&workload));
-    let to = args.replicas.unwrap_or(from.saturating_add(args.by.unwrap_or_default()));
+    let to = args
+        .replicas
+        .unwrap_or(from.saturating_add(args.by.unwrap_or_default()));
     let usage = |message| Failure::new(FailureKind::Usage, message);
     match to.checked_sub(from) {
-        None => return Err(usage(format!("{to} is less than the current {from} replicas")).hint("use `scale-down`")),
+        None => {
+            return Err(
+                usage(format!("{to} is less than the current {from} replicas"))
+                    .hint("use `scale-down`"),
+            );
+        }
         Some(0) => {
-            context.nothing_to_do(&format!("{name} already has {from} replicas: nothing to do"));
+            context.nothing_to_do(&format!(
+                "{name} already has {from} replicas: nothing to do"
+            ));
             return Ok(());
         }
         Some(1..=MAX_ADDED) => {}
-        Some(added) => return Err(usage(format!("one run adds at most {MAX_ADDED} members, not {added}"))),
+        Some(added) => {
+            return Err(usage(format!(
+                "one run adds at most {MAX_ADDED} members, not {added}"
+            )));
+        }
     }
     let (engine, _) = engines::recognise(&workload, criteria.engine.as_deref());
-    let template = Pod { containers: workload.template.containers.clone(), ..Pod::default() };
+    let template = Pod {
+        containers: workload.template.containers.clone(),
+        ..Pod::default()
+    };
     let server = engines::container(engine, &workload, &template, input.container.as_deref());
     let server = server.filter(|_| engine.addition.needs_launch_settings());
     let build_plan = async || {
@@ -89,18 +111,37 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             let message = format!("another user or controller set replicas to {replicas}");
             return Err(Failure::refused(message));
         }
-        // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
+        // Read after the snapshot: if the template changes in between, the revision in the plan is
+        // outdated and stops the run.
         let launch_settings = match &server {
-            Some(server) => pod_template::launch_settings(&cluster, &workload_ref, server.as_str()).await?,
+            Some(server) => {
+                pod_template::launch_settings(&cluster, &workload_ref, server.as_str()).await?
+            }
             None => Vec::new(),
         };
         let (overrides, step_timeout) = (args.allow.overrides(), args.step_timeout.map(to_timeout));
-        let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, overrides, step_timeout, launch_settings };
+        let request = ScaleUp {
+            to,
+            delete_pvcs: args.delete_pvcs,
+            overrides,
+            step_timeout,
+            launch_settings,
+        };
         let now = (context.now)();
-        scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
-            // Most engines need this flag, so it is named with the other reasons and not after them.
-            let needs_flag = !change.unverified && !engine.addition.is_verified && !engine.is_rebuild_verified();
-            refusal.objections.extend(needs_flag.then(|| unverified_objection(engine)));
+        scale_up(
+            &input.situation(&snapshot, &criteria)?,
+            &request,
+            run_id(now),
+            now,
+        )
+        .map_err(|mut refusal| {
+            // Most engines need this flag, so it is named with the other reasons and not after
+            // them.
+            let needs_flag =
+                !change.unverified && !engine.addition.is_verified && !engine.is_rebuild_verified();
+            refusal
+                .objections
+                .extend(needs_flag.then(|| unverified_objection(engine)));
             change.refusal_failure(&refusal)
         })
     };

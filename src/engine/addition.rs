@@ -2,7 +2,10 @@
 
 use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers};
-use crate::model::{Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Severity, Variant, Workload};
+use crate::model::{
+    Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Severity, Variant,
+    Workload,
+};
 use crate::plan::Step;
 
 /// The addition of a member.
@@ -16,7 +19,8 @@ pub struct AdditionRequest<'a> {
     pub reuses_volume: bool,
     /// The current members.
     pub servers: &'a [MemberServer],
-    /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers, if [`AdditionMethod::needs_launch_settings`]. They may contain secrets.
+    /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers,
+    /// if [`AdditionMethod::needs_launch_settings`]. They may contain secrets.
     pub launch_settings: &'a [String],
 }
 
@@ -38,7 +42,8 @@ pub struct Addition {
     pub objections: Vec<Objection>,
     /// Whether it can start on orphaned PVCs.
     pub old_volume: OldVolume,
-    /// Whether the pod template clones another member onto an empty volume, so that no helper pod has to.
+    /// Whether the pod template clones another member onto an empty volume, so that no helper pod
+    /// has to.
     pub is_cloned_by_template: bool,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
@@ -101,11 +106,18 @@ impl AdditionMethod {
     };
 
     /// An addition that was tested, and leaves no risk unchecked.
-    pub(crate) const VERIFIED: Self = Self { is_verified: true, risk: None, ..Self::BY_TEMPLATE };
+    pub(crate) const VERIFIED: Self = Self {
+        is_verified: true,
+        risk: None,
+        ..Self::BY_TEMPLATE
+    };
 
     /// The template makes a member join, or else a person with this command.
     pub(crate) const fn by_template_or(manual_command: &'static str) -> Self {
-        Self { manual_command: Some(manual_command), ..Self::BY_TEMPLATE }
+        Self {
+            manual_command: Some(manual_command),
+            ..Self::BY_TEMPLATE
+        }
     }
 
     /// Whether it needs [`AdditionRequest::launch_settings`].
@@ -113,15 +125,28 @@ impl AdditionMethod {
         matches!(self.joining, Joining::Steps(_))
     }
 
-    pub(super) fn plan(&self, title: &str, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
-        let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
-        let lists_only_pods = answers.topology.members_without_pod.value().is_some_and(Vec::is_empty);
+    pub(super) fn plan(
+        &self,
+        title: &str,
+        answers: &ProbeAnswers<'_>,
+        request: &AdditionRequest<'_>,
+    ) -> Addition {
+        let unknown = Addition::new(OldVolume::Unknown(format!(
+            "it is unknown whether {title} can use old data"
+        )));
+        let lists_only_pods = answers
+            .topology
+            .members_without_pod
+            .value()
+            .is_some_and(Vec::is_empty);
         match self.joining {
             Joining::Steps(plan) => plan(answers, request),
-            Joining::Template(check) => check(answers, request).into_iter().fold(unknown, Addition::refuse),
-            Joining::TemplateOnEmptyVolume if lists_only_pods => Addition::new(OldVolume::Stale(format!(
-                "a removed member of {title} can rejoin only with an empty volume"
-            ))),
+            Joining::Template(check) => check(answers, request)
+                .into_iter()
+                .fold(unknown, Addition::refuse),
+            Joining::TemplateOnEmptyVolume if lists_only_pods => Addition::new(OldVolume::Stale(
+                format!("a removed member of {title} can rejoin only with an empty volume"),
+            )),
             Joining::TemplateOnEmptyVolume => unknown,
         }
     }
@@ -129,39 +154,73 @@ impl AdditionMethod {
 
 /// The finding for a pod that runs outside its cluster, as after a removal and `kubectl scale`.
 pub(crate) fn unlisted_member(engine: &Engine, pod: &PodName) -> Finding {
-    let command = engine.addition.manual_command.map(|command| format!("; `{command}` adds it")).unwrap_or_default();
-    non_member_finding(pod, "is running but is not in the cluster", &format!("it is no copy of the data{command}"))
+    let command = engine
+        .addition
+        .manual_command
+        .map(|command| format!("; `{command}` adds it"))
+        .unwrap_or_default();
+    non_member_finding(
+        pod,
+        "is running but is not in the cluster",
+        &format!("it is no copy of the data{command}"),
+    )
 }
 
-/// The finding for a member that has not found the others, usually after it has started on an empty volume.
+/// The finding for a member that has not found the others, usually after it has started on an empty
+/// volume.
 pub(crate) fn separate_cluster(engine: &Engine, pod: &PodName, evidence: &str) -> Finding {
-    let command = engine.addition.manual_command.map(|command| format!(" (`{command}`)")).unwrap_or_default();
-    Finding::new(Severity::Critical, Code::SeparateCluster, pod, "is a cluster of its own").evidence(evidence)
-    .variant(Variant::Founder).why("its clients do not see the data of the other members, and their writes exist only there")
+    let command = engine
+        .addition
+        .manual_command
+        .map(|command| format!(" (`{command}`)"))
+        .unwrap_or_default();
+    Finding::new(
+        Severity::Critical,
+        Code::SeparateCluster,
+        pod,
+        "is a cluster of its own",
+    )
+    .evidence(evidence)
+    .variant(Variant::Founder)
+    .why("its clients do not see the data of the other members, and their writes exist only there")
     .option(
         format!(
-            "if the other members have the data, save the writes of this one, then empty it and add it to them{command}"
+            "if the other members have the data, save the writes of this one, then empty it and \
+             add it to them{command}"
         ),
         None,
     )
 }
 
-/// The findings for pods outside the cluster that keep restarting, if a removed member does not start on its volume.
-pub(crate) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iterator<Item = &'a Pod>) -> Vec<Finding> {
-    let pods: Vec<PodName> = outside.filter(|pod| pod.restarts() > 0).map(Pod::name).collect();
+/// The findings for pods outside the cluster that keep restarting, if a removed member does not
+/// start on its volume.
+pub(crate) fn restarting_non_members<'a>(
+    workload: &Workload,
+    outside: impl Iterator<Item = &'a Pod>,
+) -> Vec<Finding> {
+    let pods: Vec<PodName> = outside
+        .filter(|pod| pod.restarts() > 0)
+        .map(Pod::name)
+        .collect();
     let next = scale_back_command(workload, &pods);
-    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
-    let finding = |pod| non_member_finding(pod, "restarts and is not in the cluster", why).next(next.clone());
+    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up \
+               --delete-pvcs` adds it as a new one";
+    let finding =
+        |pod| non_member_finding(pod, "restarts and is not in the cluster", why).next(next.clone());
     pods.iter().map(finding).collect()
 }
 
-/// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.
+/// The command that stops pods which are no members. `None` if it would also stop a member, or
+/// delete PVCs.
 pub(crate) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<Command> {
     let is_member = |ordinal: &u32| !non_members.contains(&workload.pod_name(*ordinal));
     let replicas = workload.ordinals().take_while(is_member).count();
     let is_safe = replicas > 0
         && replicas == workload.ordinals().filter(is_member).count()
         && workload.when_scaled == ClaimPolicy::Retain;
-    let scale = Change::Scale { set: workload.name(), replicas: replicas.try_into().ok()? };
+    let scale = Change::Scale {
+        set: workload.name(),
+        replicas: replicas.try_into().ok()?,
+    };
     is_safe.then(|| Command::change(&workload.meta.namespace, scale))
 }

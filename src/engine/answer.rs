@@ -10,14 +10,25 @@ pub(crate) const REMOVED: &str = "(removed)";
 /// Longer error messages are truncated: they are shown in one cell, or at the end of a line.
 const MAX_REASON_CHARS: usize = 160;
 
-/// Returns the output of probe `id` in `pod`. The output of a failed command may be incomplete, so it is not used.
-pub(crate) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<&'a str, String> {
+/// Returns the output of probe `id` in `pod`. The output of a failed command may be incomplete, so
+/// it is not used.
+pub(crate) fn stdout_of<'a>(
+    outputs: &[&'a ProbeOutput],
+    pod: &Pod,
+    id: &str,
+) -> Result<&'a str, String> {
     let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == id;
     match outputs.iter().find(is_match).map(|output| &output.answer) {
         None => Err("no result".to_owned()),
         Some(Answer::Failed(why)) => Err(one_line(why)),
-        Some(Answer::Ended { exit_code: 0, stdout, .. }) => Ok(stdout),
-        Some(Answer::Ended { exit_code, stderr, .. }) => Err(error_text(*exit_code, stderr)),
+        Some(Answer::Ended {
+            exit_code: 0,
+            stdout,
+            ..
+        }) => Ok(stdout),
+        Some(Answer::Ended {
+            exit_code, stderr, ..
+        }) => Err(error_text(*exit_code, stderr)),
     }
 }
 
@@ -29,9 +40,13 @@ fn error_text(exit_code: i32, stderr: &str) -> String {
     }
 }
 
-/// Makes text from a server fit into an error message: no control characters, no repeated blanks, limited length.
+/// Makes text from a server fit into an error message: no control characters, no repeated blanks,
+/// limited length.
 pub(crate) fn one_line(text: &str) -> String {
-    let plain: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    let plain: String = text
+        .chars()
+        .map(|letter| if letter.is_control() { ' ' } else { letter })
+        .collect();
     // Backticks mark the commands that this program suggests.
     let plain = plain.replace('\u{60}', "'");
     let collapsed = plain.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -41,8 +56,11 @@ pub(crate) fn one_line(text: &str) -> String {
     }
 }
 
-/// Collects the sections of an output. A duplicate section means that two outputs were mixed up, so neither is used.
-pub(crate) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> Result<BTreeMap<K, V>, String> {
+/// Collects the sections of an output. A duplicate section means that two outputs were mixed up, so
+/// neither is used.
+pub(crate) fn unique_by_name<K: Ord, V>(
+    entries: impl IntoIterator<Item = (K, V)>,
+) -> Result<BTreeMap<K, V>, String> {
     let mut sections = BTreeMap::new();
     for (name, text) in entries {
         if sections.insert(name, text).is_some() {
@@ -52,7 +70,8 @@ pub(crate) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)
     Ok(sections)
 }
 
-/// Returns the version if all members have the same; `probe_error` is the reason why a member reported none.
+/// Returns the version if all members have the same; `probe_error` is the reason why a member
+/// reported none.
 pub(crate) fn common_value<'v>(
     versions: impl IntoIterator<Item = &'v str>,
     probe_error: Option<&str>,
@@ -70,7 +89,11 @@ mod tests {
     use super::*;
 
     fn exited(exit_code: i32, stdout: &str, stderr: &str) -> ProbeOutput {
-        let answer = Answer::Ended { exit_code, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
+        let answer = Answer::Ended {
+            exit_code,
+            stdout: stdout.to_owned(),
+            stderr: stderr.to_owned(),
+        };
         ProbeOutput {
             obstacle: None,
             namespace: String::new().into(),
@@ -94,11 +117,20 @@ mod tests {
             read(&exited(127, "{}", "\nsh: 1: psql: not found\n")),
             Err("exit code 127: sh: 1: psql: not found".into())
         );
-        assert_eq!(read(&exited(137, "{}", "")), Err("exit code 137".to_owned()));
+        assert_eq!(
+            read(&exited(137, "{}", "")),
+            Err("exit code 137".to_owned())
+        );
         // Some commands print log records before the error message.
         let logged = "{\"level\":\"warn\"}\nError: unhealthy cluster\n";
-        assert_eq!(read(&exited(1, "", logged)), Err("exit code 1: Error: unhealthy cluster".to_owned()));
-        assert_eq!(read(&exited(1, "", "{\"level\":\"warn\"}\n")), Err("exit code 1: {\"level\":\"warn\"}".to_owned()));
+        assert_eq!(
+            read(&exited(1, "", logged)),
+            Err("exit code 1: Error: unhealthy cluster".to_owned())
+        );
+        assert_eq!(
+            read(&exited(1, "", "{\"level\":\"warn\"}\n")),
+            Err("exit code 1: {\"level\":\"warn\"}".to_owned())
+        );
     }
 
     #[test]
@@ -111,6 +143,9 @@ mod tests {
     #[test]
     fn control_characters_of_a_server_are_removed() {
         assert_eq!(one_line("a\x1b[31m\tb\r\nc"), "a [31m b c");
-        assert_eq!(one_line(&"é".repeat(500)).chars().count(), MAX_REASON_CHARS + 3);
+        assert_eq!(
+            one_line(&"é".repeat(500)).chars().count(),
+            MAX_REASON_CHARS + 3
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The checks that only an engine can judge. The engine has them as types; a plan stores them as an [`EngineCheck`].
+//! The checks that only an engine can judge. The engine has them as types; a plan stores them as an
+//! [`EngineCheck`].
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,8 @@ use super::ProbeAnswers;
 use crate::model::Verdict;
 use crate::plan::{Check, EngineCheck};
 
-/// Conditions on the member of a pod: an enum with `#[serde(tag = "code")]`, whose fields are serialised as strings.
+/// Conditions on the member of a pod: an enum with `#[serde(tag = "code")]`, whose fields are
+/// serialised as strings.
 pub(crate) trait Condition: Serialize + DeserializeOwned {
     /// Missing information never makes it hold.
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict;
@@ -29,7 +31,10 @@ pub(crate) struct WithId<C> {
 
 impl<C> WithId<C> {
     pub(crate) fn new(id: &str, condition: C) -> Self {
-        Self { id: id.to_owned(), condition }
+        Self {
+            id: id.to_owned(),
+            condition,
+        }
     }
 }
 
@@ -37,24 +42,47 @@ impl<C> WithId<C> {
 pub(crate) type Judge = fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>;
 
 /// Judges a check; `None` if it is not a `C`.
-pub(crate) fn judge<C: Condition>(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
+pub(crate) fn judge<C: Condition>(
+    check: &EngineCheck,
+    answers: &ProbeAnswers<'_>,
+) -> Option<Verdict> {
     let (condition, pod) = parse::<C>(check)?;
     Some(condition.judge(pod, answers))
 }
 
 pub(super) fn to_check(condition: &impl Serialize, pod: &str, description: String) -> Check {
     let fields = serde_json::to_value(condition).unwrap_or_default();
-    let params = fields.as_object().into_iter().flatten().filter(|(key, _)| *key != "code");
-    let params = params.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).chain([("pod", pod)]);
+    let params = fields
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(key, _)| *key != "code");
+    let params = params
+        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+        .chain([("pod", pod)]);
     let code = fields["code"].as_str().unwrap_or_default();
-    Check::Engine(EngineCheck::new(code, &params.collect::<Vec<_>>(), description))
+    Check::Engine(EngineCheck::new(
+        code,
+        &params.collect::<Vec<_>>(),
+        description,
+    ))
 }
 
-/// Returns the condition of a check, and its pod; `None` if it has another code, or lacks a parameter.
+/// Returns the condition of a check, and its pod; `None` if it has another code, or lacks a
+/// parameter.
 pub(super) fn parse<C: DeserializeOwned>(check: &EngineCheck) -> Option<(C, &str)> {
-    let params = check.params.iter().map(|(key, value)| (key.as_str(), value)).chain([("code", &check.code)]);
-    let fields: Map<_, _> = params.map(|(key, value)| (key.to_owned(), value.as_str().into())).collect();
-    Some((serde_json::from_value(Value::Object(fields)).ok()?, check.params.get("pod")?))
+    let params = check
+        .params
+        .iter()
+        .map(|(key, value)| (key.as_str(), value))
+        .chain([("code", &check.code)]);
+    let fields: Map<_, _> = params
+        .map(|(key, value)| (key.to_owned(), value.as_str().into()))
+        .collect();
+    Some((
+        serde_json::from_value(Value::Object(fields)).ok()?,
+        check.params.get("pod")?,
+    ))
 }
 
 #[cfg(test)]
@@ -65,7 +93,10 @@ mod tests {
     #[serde(tag = "code", rename_all = "kebab-case")]
     enum State {
         IsEmpty,
-        Follows { leader: String, port: Option<String> },
+        Follows {
+            leader: String,
+            port: Option<String>,
+        },
     }
 
     impl Condition for WithId<State> {
@@ -80,9 +111,19 @@ mod tests {
 
     #[test]
     fn a_check_is_read_as_it_was_written() {
-        let follows = || State::Follows { leader: "db-0".to_owned(), port: None };
-        let stored = EngineCheck::new("follows", &[("pod", "db-1"), ("id", "7"), ("leader", "db-0")], "text");
-        assert_eq!(WithId::new("7", follows()).of("db-1", "text"), Check::Engine(stored.clone()));
+        let follows = || State::Follows {
+            leader: "db-0".to_owned(),
+            port: None,
+        };
+        let stored = EngineCheck::new(
+            "follows",
+            &[("pod", "db-1"), ("id", "7"), ("leader", "db-0")],
+            "text",
+        );
+        assert_eq!(
+            WithId::new("7", follows()).of("db-1", "text"),
+            Check::Engine(stored.clone())
+        );
         assert_eq!(read(&stored), Some(("7".to_owned(), follows(), "db-1")));
     }
 

@@ -21,10 +21,17 @@ const OTHER_SYSTEMS: &[&str] = &[
     "tikv",
 ];
 
-/// Whether the ports of a container are no evidence of an engine, because its image or name is that of another system.
+/// Whether the ports of a container are no evidence of an engine, because its image or name is that
+/// of another system.
 pub(crate) fn is_other_system(container: &ContainerSpec) -> bool {
-    let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
-    image.iter().chain(&name).any(|word| OTHER_SYSTEMS.contains(&word.as_str()))
+    let (image, name) = (
+        split_name(container.image_base()),
+        split_name(container.name.as_str()),
+    );
+    image
+        .iter()
+        .chain(&name)
+        .any(|word| OTHER_SYSTEMS.contains(&word.as_str()))
 }
 
 /// What shows that a workload runs an engine.
@@ -42,15 +49,28 @@ pub enum Evidence {
 
 impl Evidence {
     pub(crate) fn image(container: &ContainerSpec) -> Self {
-        let tag = container.image_tag().map(|tag| format!(":{tag}")).unwrap_or_default();
+        let tag = container
+            .image_tag()
+            .map(|tag| format!(":{tag}"))
+            .unwrap_or_default();
         Self::Image(format!("{}{tag}", container.image_base()))
     }
 
-    /// Finds one of these labels on a workload or its pods: the key, and the value if the key alone is ambiguous.
-    pub(crate) fn label(workload: &Workload, labels: &[(&'static str, Option<&str>)]) -> Option<Self> {
+    /// Finds one of these labels on a workload or its pods: the key, and the value if the key alone
+    /// is ambiguous.
+    pub(crate) fn label(
+        workload: &Workload,
+        labels: &[(&'static str, Option<&str>)],
+    ) -> Option<Self> {
         labels.iter().find_map(|(key, required)| {
-            let value = workload.meta.labels.get(*key).or_else(|| workload.template.labels.get(*key))?;
-            required.is_none_or(|required| required == value).then(|| Self::Label(key, value.clone()))
+            let value = workload
+                .meta
+                .labels
+                .get(*key)
+                .or_else(|| workload.template.labels.get(*key))?;
+            required
+                .is_none_or(|required| required == value)
+                .then(|| Self::Label(key, value.clone()))
         })
     }
 }
@@ -94,24 +114,54 @@ pub(crate) struct Fingerprint {
 }
 
 impl Recognition for Fingerprint {
-    /// Returns the characteristic that identifies the engine. The image is checked first, because it is the most specific.
+    /// Returns the characteristic that identifies the engine. The image is checked first, because
+    /// it is the most specific.
     fn recognise(&self, workload: &Workload) -> Option<Evidence> {
-        let servers: Vec<_> =
-            workload.template.containers.iter().filter(|container| !self.is_sidecar(container)).collect();
-        let image = || servers.iter().find(|container| self.has_image(container)).map(|server| Evidence::image(server));
+        let servers: Vec<_> = workload
+            .template
+            .containers
+            .iter()
+            .filter(|container| !self.is_sidecar(container))
+            .collect();
+        let image = || {
+            servers
+                .iter()
+                .find(|container| self.has_image(container))
+                .map(|server| Evidence::image(server))
+        };
         let label = || Evidence::label(workload, self.labels).filter(|_| !servers.is_empty());
-        let port = || servers.iter().filter(|one| !is_other_system(one)).find_map(|one| self.declared_ports(one));
-        let variable = || servers.iter().find_map(|container| self.variable(container));
+        let port = || {
+            servers
+                .iter()
+                .filter(|one| !is_other_system(one))
+                .find_map(|one| self.declared_ports(one))
+        };
+        let variable = || {
+            servers
+                .iter()
+                .find_map(|container| self.variable(container))
+        };
         image()
             .or_else(label)
             .or_else(|| port().map(|ports| Evidence::Ports(ports.into())))
             .or_else(|| variable().map(|name| Evidence::Variable(name.to_owned())))
     }
 
-    /// Returns the server's container: by image and ports, by image, by ports, and finally the only container.
+    /// Returns the server's container: by image and ports, by image, by ports, and finally the only
+    /// container.
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        let servers = || pod.containers.iter().filter(|container| !self.is_sidecar(container));
-        let only = || if let [only] = pod.containers.as_slice() { Some(only) } else { None };
+        let servers = || {
+            pod.containers
+                .iter()
+                .filter(|container| !self.is_sidecar(container))
+        };
+        let only = || {
+            if let [only] = pod.containers.as_slice() {
+                Some(only)
+            } else {
+                None
+            }
+        };
         servers()
             .filter(|container| self.has_image(container))
             .find(|container| self.declared_ports(container).is_some())
@@ -124,29 +174,53 @@ impl Recognition for Fingerprint {
 
 impl Fingerprint {
     /// It matches no workload.
-    pub(crate) const NONE: Self = Self { labels: &[], images: &[], sidecars: &[], ports: &[], variables: &[] };
+    pub(crate) const NONE: Self = Self {
+        labels: &[],
+        images: &[],
+        sidecars: &[],
+        ports: &[],
+        variables: &[],
+    };
 
     fn has_image(&self, container: &ContainerSpec) -> bool {
-        split_name(container.image_base()).iter().any(|word| self.images.contains(&word.as_str()))
+        split_name(container.image_base())
+            .iter()
+            .any(|word| self.images.contains(&word.as_str()))
     }
 
     fn is_sidecar(&self, container: &ContainerSpec) -> bool {
-        let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
-        image.iter().chain(&name).any(|word| self.sidecars.contains(&word.as_str()))
+        let (image, name) = (
+            split_name(container.image_base()),
+            split_name(container.name.as_str()),
+        );
+        image
+            .iter()
+            .chain(&name)
+            .any(|word| self.sidecars.contains(&word.as_str()))
     }
 
     fn declared_ports(&self, container: &ContainerSpec) -> Option<[u16; 2]> {
-        self.ports.iter().copied().find(|both| both.iter().all(|port| container.ports.contains(port)))
+        self.ports
+            .iter()
+            .copied()
+            .find(|both| both.iter().all(|port| container.ports.contains(port)))
     }
 
     fn variable<'c>(&self, container: &'c ContainerSpec) -> Option<&'c str> {
-        container.env_names.iter().map(String::as_str).find(|name| self.variables.contains(name))
+        container
+            .env_names
+            .iter()
+            .map(String::as_str)
+            .find(|name| self.variables.contains(name))
     }
 }
 
 /// Splits a name into lower-case words without trailing version digits.
 pub(crate) fn split_name(name: &str) -> Vec<String> {
-    let strip_version = |word: &str| word.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_ascii_lowercase();
+    let strip_version = |word: &str| {
+        word.trim_end_matches(|letter: char| letter.is_ascii_digit())
+            .to_ascii_lowercase()
+    };
     name.split(|letter: char| !letter.is_ascii_alphanumeric())
         .map(strip_version)
         .filter(|word| !word.is_empty())

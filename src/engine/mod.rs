@@ -1,6 +1,8 @@
-//! What a database engine must provide, and the building blocks that engines share. The engines themselves are in [`crate::engines`].
+//! What a database engine must provide, and the building blocks that engines share. The engines
+//! themselves are in [`crate::engines`].
 //!
-//! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and parses their output ([`Engine::read`]).
+//! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and
+//! parses their output ([`Engine::read`]).
 
 pub(crate) mod addition;
 pub(crate) mod answer;
@@ -22,7 +24,9 @@ mod transfer;
 pub(crate) mod unserved;
 pub(crate) mod voting_group;
 
-use crate::model::{Answer, ContainerName, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology, Verdict, Workload};
+use crate::model::{
+    Answer, ContainerName, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology, Verdict, Workload,
+};
 use crate::plan::EngineCheck;
 use fingerprint::Recognition;
 
@@ -32,8 +36,8 @@ pub use fingerprint::Evidence;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
-    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, Handover, MemberServer, OldPrimary, Promoter, Promotion,
-    PromotionRequest, Redirect, Rejoin, RepairRequest, SwitchoverPath,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, Handover, MemberServer, OldPrimary,
+    Promoter, Promotion, PromotionRequest, Redirect, Rejoin, RepairRequest, SwitchoverPath,
 };
 pub(crate) use rebuild::Resync;
 pub use rebuild::{Rebuild, RebuildRequest};
@@ -50,9 +54,11 @@ pub struct Engine {
     pub name: &'static str,
     /// The display name. Screens print the version after it.
     pub title: &'static str,
-    /// Whether removal, migration and rejoin of a member were tested on a real cluster. Otherwise these operations need `--unverified`.
+    /// Whether removal, migration and rejoin of a member were tested on a real cluster. Otherwise
+    /// these operations need `--unverified`.
     pub is_verified: bool,
-    /// Whether the members of one cluster can run in several StatefulSets. Otherwise each StatefulSet is a database.
+    /// Whether the members of one cluster can run in several StatefulSets. Otherwise each
+    /// StatefulSet is a database.
     pub spans_statefulsets: bool,
     /// Whether its clients may connect through PgBouncer or Pgpool-II.
     pub has_postgres_poolers: bool,
@@ -60,17 +66,20 @@ pub struct Engine {
     pub fixed_settings: FixedSettings,
 
     pub(crate) recognition: &'static dyn Recognition,
-    /// The usual ports on which its servers reach each other, if they may run in the pods of another database.
+    /// The usual ports on which its servers reach each other, if they may run in the pods of
+    /// another database.
     pub(crate) quorum_ports: &'static [u16],
     /// The usual ports to which its members connect on each other.
     pub(crate) peer_ports: &'static [u16],
     /// Patterns of the shell for the files to which its servers may log.
     pub(crate) log_files: Option<&'static str>,
     pub(crate) probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
-    /// The IDs of the probes from which the role of a member is read, in that order. Its other probes may fail without harm.
+    /// The IDs of the probes from which the role of a member is read, in that order. Its other
+    /// probes may fail without harm.
     pub(crate) role_probes: &'static [&'static str],
     pub(crate) read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
-    /// Returns the output of the probe with this ID without the free text that `status` would show; `None` if it has none.
+    /// Returns the output of the probe with this ID without the free text that `status` would show;
+    /// `None` if it has none.
     pub(crate) without_free_text: fn(&str, &str) -> Option<String>,
     /// The command of `exec`; see [`Console`].
     pub(crate) console: Console,
@@ -86,12 +95,13 @@ pub struct Engine {
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
     pub leader_transfer: LeaderTransfer,
-    /// How this cluster starts again without its majority; `None` if it needs none, or the plugin cannot do that.
+    /// How this cluster starts again without its majority; `None` if it needs none, or the plugin
+    /// cannot do that.
     pub recovery: fn(&Workload, &ProbeAnswers<'_>) -> Option<&'static dyn Recovery>,
 }
 
-/// Builds a command that logs in like the probes, and runs the user's words: a program, or else arguments of the engine's client.
-/// `None` if there is no login to apply.
+/// Builds a command that logs in like the probes, and runs the user's words: a program, or else
+/// arguments of the engine's client. `None` if there is no login to apply.
 pub(crate) type Console = fn(&Workload, &ContainerName, &[&str]) -> Option<Vec<String>>;
 
 /// How far the members are copies of each other.
@@ -114,8 +124,11 @@ pub enum FollowEmpty {
 }
 
 impl Copies {
-    pub(crate) const USUAL: Self =
-        Self { are_full: true, accept_privileged_writes: false, follow_empty: FollowEmpty::Never };
+    pub(crate) const USUAL: Self = Self {
+        are_full: true,
+        accept_privileged_writes: false,
+        follow_empty: FollowEmpty::Never,
+    };
 }
 
 /// The settings of a server that do not follow the size of its container.
@@ -125,7 +138,10 @@ pub struct FixedSettings {
 }
 
 impl FixedSettings {
-    pub(crate) const JVM: Self = Self { memory: "the heap of the JVM", cpu: "its thread pools" };
+    pub(crate) const JVM: Self = Self {
+        memory: "the heap of the JVM",
+        cpu: "its thread pools",
+    };
 }
 
 impl Engine {
@@ -137,14 +153,19 @@ impl Engine {
         spans_statefulsets: true,
         has_postgres_poolers: false,
         copies: Copies::USUAL,
-        fixed_settings: FixedSettings { memory: "its caches", cpu: "its threads" },
+        fixed_settings: FixedSettings {
+            memory: "its caches",
+            cpu: "its threads",
+        },
         recognition: &fingerprint::Fingerprint::NONE,
         quorum_ports: &[],
         peer_ports: &[],
         log_files: None,
         probes: |_, _, _| Vec::new(),
         role_probes: &[],
-        read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),
+        read: |_, pods, _| {
+            Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query")
+        },
         without_free_text: |_, _| None,
         console: |_, _, _| None,
         operations: Operations::NONE,
@@ -178,9 +199,12 @@ impl Engine {
         self.recognition.container(pod)
     }
 
-    /// The command that makes the server of a terminating pod stop cleanly; `None` if the stop signal is enough.
+    /// The command that makes the server of a terminating pod stop cleanly; `None` if the stop
+    /// signal is enough.
     pub fn shutdown_command(&self) -> Option<Vec<String>> {
-        self.restart.shutdown.map(|script| script::probe_argv(script, &[]))
+        self.restart
+            .shutdown
+            .map(|script| script::probe_argv(script, &[]))
     }
 
     /// Returns the probes for a pod, to be run in `container`.
@@ -190,36 +214,58 @@ impl Engine {
 
     /// The probe that prints the end of a server's log file, if it may have one.
     pub fn log_probe(&self, container: &ContainerName) -> Option<Probe> {
-        let script = format!("set -- {}\n{}", self.log_files?, include_str!("log-file.sh"));
+        let script = format!(
+            "set -- {}\n{}",
+            self.log_files?,
+            include_str!("log-file.sh")
+        );
         script::single_probe("log", container, &script).pop()
     }
 
     /// Parses the output of the probes.
     ///
-    /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its reason. `pods` are those of the database,
-    /// in the order of StatefulSets and ordinals; `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
+    /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its
+    /// reason. `pods` are those of the database, in the order of StatefulSets and ordinals;
+    /// `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let mut topology = (self.read)(workload, pods, outputs);
-        for member in topology.members.iter_mut().filter(|member| member.role.value().is_none()) {
+        for member in topology
+            .members
+            .iter_mut()
+            .filter(|member| member.role.value().is_none())
+        {
             member.obstacle = self.obstacle(&member.pod, outputs);
         }
-        let answers = ProbeAnswers { pods, outputs, topology: &topology };
+        let answers = ProbeAnswers {
+            pods,
+            outputs,
+            topology: &topology,
+        };
         topology.has_lost_majority = topology.serving().next().is_none()
             && pods.len().max(workload.replicas as usize) > 1
-            && (self.recovery)(workload, &answers).is_some_and(|recovery| !recovery.can_elect(&answers));
+            && (self.recovery)(workload, &answers)
+                .is_some_and(|recovery| !recovery.can_elect(&answers));
         topology
     }
 
     /// The obstacle of the probe that has failed to report the role.
     fn obstacle(&self, pod: &PodName, outputs: &[&ProbeOutput]) -> Option<Obstacle> {
-        let output = |id: &&str| outputs.iter().find(|output| output.pod == *pod && output.id == *id);
+        let output = |id: &&str| {
+            outputs
+                .iter()
+                .find(|output| output.pod == *pod && output.id == *id)
+        };
         let mut of_role = self.role_probes.iter().filter_map(output);
-        of_role.find(|output| !matches!(output.answer, Answer::Ended { exit_code: 0, .. }))?.obstacle.clone()
+        of_role
+            .find(|output| !matches!(output.answer, Answer::Ended { exit_code: 0, .. }))?
+            .obstacle
+            .clone()
     }
 
     /// Plans the removal of a member, and returns the reasons against it.
     ///
-    /// Checks that are the same for all engines (readiness, roles, replicas of a primary, PDBs) are not done here.
+    /// Checks that are the same for all engines (readiness, roles, replicas of a primary, PDBs) are
+    /// not done here.
     pub fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
         let mut planned = match &self.removal {
             RemovalMethod::Manual(hint) => removal::require_removed(answers, request, hint),
@@ -227,7 +273,11 @@ impl Engine {
             RemovalMethod::Steps(plan) => plan(answers, request),
         };
         for objection in removal::check_other_server(answers, request) {
-            if planned.objections.iter().all(|own| own.rule != objection.rule) {
+            if planned
+                .objections
+                .iter()
+                .all(|own| own.rule != objection.rule)
+            {
                 planned.objections.push(objection);
             }
         }
@@ -240,25 +290,41 @@ impl Engine {
             RemovalMethod::Voter(voter) => voter.judge(check, answers),
             RemovalMethod::Manual(_) | RemovalMethod::Steps(_) => None,
         };
-        let verdict = verdict.or_else(|| self.conditions.iter().find_map(|judge| judge(check, answers)));
+        let verdict = verdict.or_else(|| {
+            self.conditions
+                .iter()
+                .find_map(|judge| judge(check, answers))
+        });
         let verdict = verdict.or_else(|| condition::judge::<Leadership>(check, answers));
         let verdict = verdict.or_else(|| condition::judge::<Recovering>(check, answers));
-        verdict.unwrap_or_else(|| Verdict::broken(format!("{} has no check named {}", self.title, check.code)))
+        verdict.unwrap_or_else(|| {
+            Verdict::broken(format!("{} has no check named {}", self.title, check.code))
+        })
     }
 
     /// Plans the promotion of a member, and returns the reasons against this candidate.
     ///
-    /// Checks that are the same for all engines (managers, readiness, two primaries) are not done here.
-    pub fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    /// Checks that are the same for all engines (managers, readiness, two primaries) are not done
+    /// here.
+    pub fn promotion(
+        &self,
+        answers: &ProbeAnswers<'_>,
+        request: &PromotionRequest<'_>,
+    ) -> Promotion {
         let why = match (&self.promoter, self.leader_transfer.hint()) {
             (Some(promoter), _) => return (promoter.plan)(answers, request),
             (None, Some(_)) => format!("{} has its own commands to move leaders", self.title),
             (None, None) => format!("it is unknown how to promote a member of {}", self.title),
         };
-        Promotion::none(why, "a promotion must rule out data loss", self.leader_transfer.hint())
+        Promotion::none(
+            why,
+            "a promotion must rule out data loss",
+            self.leader_transfer.hint(),
+        )
     }
 
-    /// Plans how a member with empty volumes gets its data. Whether the others have all of it is not checked here.
+    /// Plans how a member with empty volumes gets its data. Whether the others have all of it is
+    /// not checked here.
     pub fn rebuild(&self, answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
         match self.resync {
             Resync::Never(why) => Rebuild::refused(removal::no_resync(why)),
@@ -273,6 +339,9 @@ impl Engine {
 
     /// Plans the addition of a member, and returns the reasons against it.
     pub fn addition(&self, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
-        Addition { manual_command: self.addition.manual_command, ..self.addition.plan(self.title, answers, request) }
+        Addition {
+            manual_command: self.addition.manual_command,
+            ..self.addition.plan(self.title, answers, request)
+        }
     }
 }

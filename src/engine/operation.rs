@@ -1,7 +1,8 @@
 //! The operations that plans can contain, and the types of their arguments.
 //!
-//! Arguments come from members and from journals, and neither is trusted. [`Definition::argv`] is the only way from an operation to a command, so no
-//! text reaches a script or a statement unless it has the type of its parameter.
+//! Arguments come from members and from journals, and neither is trusted. [`Definition::argv`] is
+//! the only way from an operation to a command, so no text reaches a script or a statement unless
+//! it has the type of its parameter.
 
 use super::answer::one_line;
 use crate::plan::Operation;
@@ -9,20 +10,26 @@ use crate::plan::Operation;
 /// The operations of an engine, and how they may be combined.
 pub(crate) struct Operations {
     pub(crate) definitions: &'static [Definition],
-    /// Those whose output another one reads, with that one. Any other receiver could print a password in its error.
+    /// Those whose output another one reads, with that one. Any other receiver could print a
+    /// password in its error.
     pub(crate) pipes: &'static [(Definition, Definition)],
     /// Those that only revert a preparation of a promotion, and change neither roles nor data.
     pub(crate) cleanups: &'static [Definition],
-    /// Those that run the server itself in a helper pod, each with the text that it logs when the work is done. Their commands may begin
-    /// with assignments of variables.
+    /// Those that run the server itself in a helper pod, each with the text that it logs when the
+    /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
     /// Returns the lookup that must precede an operation, if any.
     pub(crate) id_lookup: fn(&Operation) -> Option<IdLookup>,
 }
 
 impl Operations {
-    pub(crate) const NONE: Self =
-        Self { definitions: &[], pipes: &[], cleanups: &[], servers: &[], id_lookup: |_| None };
+    pub(crate) const NONE: Self = Self {
+        definitions: &[],
+        pipes: &[],
+        cleanups: &[],
+        servers: &[],
+        id_lookup: |_| None,
+    };
 }
 
 /// How an operation gets the ID of a member that did not exist when the plan was made.
@@ -38,7 +45,8 @@ pub struct IdLookup {
 pub(crate) enum Parameter {
     /// A decimal integer of 64 bits.
     Number,
-    /// Letters, digits and `_.:@,[]-`. It needs no escaping in a string of SQL or JSON, and adds no parameter to a URL.
+    /// Letters, digits and `_.:@,[]-`. It needs no escaping in a string of SQL or JSON, and adds no
+    /// parameter to a URL.
     Word,
     /// The address of a member or Service, perhaps with a port. Credentials or data are sent there.
     Host,
@@ -58,16 +66,24 @@ pub(crate) enum Parameter {
 
 impl Parameter {
     fn accepts(self, value: &str) -> bool {
-        let consists_of = |others: &str| value.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c));
+        let consists_of = |others: &str| {
+            value
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || others.contains(c))
+        };
         match self {
             Self::Optional(parameter) => value.is_empty() || parameter.accepts(value),
-            _ if value.is_empty() || value.starts_with('-') || value.contains(char::is_control) => false,
-            Self::Number => value.bytes().all(|byte| byte.is_ascii_digit()) && value.parse::<i64>().is_ok(),
+            _ if value.is_empty() || value.starts_with('-') || value.contains(char::is_control) => {
+                false
+            }
+            Self::Number => {
+                value.bytes().all(|byte| byte.is_ascii_digit()) && value.parse::<i64>().is_ok()
+            }
             Self::Word => consists_of("_.:@,[]-"),
             Self::Host => consists_of(".:[]-"),
-            Self::NodeName => {
-                value.split_once('@').is_some_and(|(name, host)| Self::Word.accepts(name) && Self::Host.accepts(host))
-            }
+            Self::NodeName => value
+                .split_once('@')
+                .is_some_and(|(name, host)| Self::Word.accepts(name) && Self::Host.accepts(host)),
             Self::Path => value.starts_with('/') && !value.contains("..") && consists_of("/_.@+ -"),
             Self::Text => true,
             Self::Json => serde_json::from_str::<serde::de::IgnoredAny>(value).is_ok(),
@@ -100,7 +116,10 @@ pub(crate) struct Definition {
 impl Definition {
     /// Creates the operation. Its arguments are checked with the whole plan.
     pub(crate) fn with(&self, arguments: &[&str]) -> Operation {
-        Operation { name: self.name.to_owned(), arguments: arguments.iter().map(|&word| word.to_owned()).collect() }
+        Operation {
+            name: self.name.to_owned(),
+            arguments: arguments.iter().map(|&word| word.to_owned()).collect(),
+        }
     }
 
     /// Builds the command. Fails if an argument does not have the type of its parameter.
@@ -108,24 +127,44 @@ impl Definition {
         let name = self.name;
         let extra = arguments.len().checked_sub(self.parameters.len());
         if !extra.is_some_and(|extra| extra.is_multiple_of(self.repeated.len())) {
-            return Err(format!("{name} does not take {} arguments", arguments.len()));
+            return Err(format!(
+                "{name} does not take {} arguments",
+                arguments.len()
+            ));
         }
-        if let Some((value, parameter)) = arguments.iter().zip(self.types()).find(|(value, kind)| !kind.accepts(value))
+        if let Some((value, parameter)) = arguments
+            .iter()
+            .zip(self.types())
+            .find(|(value, kind)| !kind.accepts(value))
         {
-            return Err(format!("{:?} is not a valid {} for {name}", one_line(value), parameter.noun()));
+            return Err(format!(
+                "{:?} is not a valid {} for {name}",
+                one_line(value),
+                parameter.noun()
+            ));
         }
-        Ok((self.build)(&arguments.iter().map(String::as_str).collect::<Vec<_>>()))
+        Ok((self.build)(
+            &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
+        ))
     }
 
     /// The arguments that are addresses to which a member connects.
     pub(crate) fn hosts<'a>(&self, arguments: &'a [String]) -> impl Iterator<Item = &'a str> {
         let addresses = arguments.iter().zip(self.types());
-        let addresses = addresses.filter(|(_, kind)| matches!(kind, Parameter::Host | Parameter::NodeName));
-        addresses.map(|(address, _)| address.split_once('@').map_or(address.as_str(), |(_, host)| host))
+        let addresses =
+            addresses.filter(|(_, kind)| matches!(kind, Parameter::Host | Parameter::NodeName));
+        addresses.map(|(address, _)| {
+            address
+                .split_once('@')
+                .map_or(address.as_str(), |(_, host)| host)
+        })
     }
 
     fn types(&self) -> impl Iterator<Item = Parameter> {
-        self.parameters.iter().chain(self.repeated.iter().cycle()).copied()
+        self.parameters
+            .iter()
+            .chain(self.repeated.iter().cycle())
+            .copied()
     }
 }
 

@@ -1,9 +1,11 @@
-//! Clusters without a primary whose members are queried one by one: the state and the blockers of each.
+//! Clusters without a primary whose members are queried one by one: the state and the blockers of
+//! each.
 
 use super::answer::common_value;
 use super::probed::{ProbedPod, ProbedPods};
 use crate::model::{
-    Code, Finding, Known, Member, Objection, Part, Pod, ProbeOutput, Role, Rule, Sessions, Severity, Topology,
+    Code, Finding, Known, Member, Objection, Part, Pod, ProbeOutput, Role, Rule, Sessions,
+    Severity, Topology,
 };
 
 /// The state of one member.
@@ -50,31 +52,56 @@ pub(crate) fn topology<'a, S, D>(
     probed_pods: &ProbedPods<'a, S, D>,
     read: impl Fn(&ProbedPod<'a, S, D>) -> Result<Peer, String>,
 ) -> Topology {
-    let members: Vec<(&Pod, Result<Peer, String>)> =
-        probed_pods.iter().map(|probed| (probed.pod, read(probed))).collect();
-    let known = || members.iter().filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)));
+    let members: Vec<(&Pod, Result<Peer, String>)> = probed_pods
+        .iter()
+        .map(|probed| (probed.pod, read(probed)))
+        .collect();
+    let known = || {
+        members
+            .iter()
+            .filter_map(|(pod, member)| Some((*pod, member.as_ref().ok()?)))
+    };
     Topology {
         version: version(&members),
-        parts: known().flat_map(|(_, peer)| peer.parts.iter().cloned()).collect(),
-        objections: known()
-            .flat_map(|(pod, peer)| peer.objections.iter().map(move |one| one.clone().about(pod.name())))
+        parts: known()
+            .flat_map(|(_, peer)| peer.parts.iter().cloned())
             .collect(),
-        findings: known().filter(|(_, peer)| !peer.serves).map(|(pod, peer)| outside_cluster(pod, peer)).collect(),
-        members: members.iter().map(|(pod, peer)| member(pod, peer)).collect(),
+        objections: known()
+            .flat_map(|(pod, peer)| {
+                peer.objections
+                    .iter()
+                    .map(move |one| one.clone().about(pod.name()))
+            })
+            .collect(),
+        findings: known()
+            .filter(|(_, peer)| !peer.serves)
+            .map(|(pod, peer)| outside_cluster(pod, peer))
+            .collect(),
+        members: members
+            .iter()
+            .map(|(pod, peer)| member(pod, peer))
+            .collect(),
         ..Topology::unknown([], "the members are queried one by one")
     }
 }
 
-/// Adds an objection to all other members for each member that was queried and did not respond: the others may take a minute to report it
-/// as down.
+/// Adds an objection to all other members for each member that was queried and did not respond: the
+/// others may take a minute to report it as down.
 pub(crate) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<Objection> {
     let was_probed = |peer: &&Member| outputs.iter().any(|output| output.pod == peer.pod);
     let responded = |peer: &&Member| peer.role.value().is_some();
-    let unresponsive = members.iter().filter(was_probed).filter_map(|peer| Some((&peer.pod, peer.role.why()?)));
+    let unresponsive = members
+        .iter()
+        .filter(was_probed)
+        .filter_map(|peer| Some((&peer.pod, peer.role.why()?)));
     let blockers = unresponsive.flat_map(|(pod, why)| {
         let why = Known::unknown(format!("it is unknown whether {pod} is up ({why})"));
         let others = members.iter().filter(responded);
-        others.map(move |other| Rule::Unresponsive.for_now(why.clone()).about(other.pod.clone()))
+        others.map(move |other| {
+            Rule::Unresponsive
+                .for_now(why.clone())
+                .about(other.pod.clone())
+        })
     });
     blockers.collect()
 }
@@ -84,10 +111,17 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
         Ok(peer) => peer,
         Err(why) => return Member::unknown(pod.name(), why),
     };
-    let sessions = |unclassified| Sessions { unclassified, ..Sessions::default() };
+    let sessions = |unclassified| Sessions {
+        unclassified,
+        ..Sessions::default()
+    };
     Member {
         name: Some(peer.name.clone()).filter(|name| *name != pod.meta.name),
-        role: Known::Value(if peer.serves { Role::Peer } else { Role::Detached }),
+        role: Known::Value(if peer.serves {
+            Role::Peer
+        } else {
+            Role::Detached
+        }),
         shown_as: peer.shown_as.clone(),
         share: peer.share.clone(),
         is_removed: peer.is_removed.clone(),
@@ -99,15 +133,25 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
 /// A member that is running but takes no part in the cluster.
 fn outside_cluster(pod: &Pod, peer: &Peer) -> Finding {
     let state = peer.shown_as.as_deref().unwrap_or("not a member");
-    Finding::new(Severity::Warning, Code::MemberNotServing, pod, "is running but takes no part in the cluster")
-        .evidence(state)
-        .why("its data is unavailable")
+    Finding::new(
+        Severity::Warning,
+        Code::MemberNotServing,
+        pod,
+        "is running but takes no part in the cluster",
+    )
+    .evidence(state)
+    .why("its data is unavailable")
 }
 
 /// Returns the version if all members have the same.
 fn version(members: &[(&Pod, Result<Peer, String>)]) -> Known<String> {
-    let version_of =
-        |peer: &Result<Peer, String>| peer.as_ref().map_or_else(Known::unknown, |peer| peer.version.clone());
+    let version_of = |peer: &Result<Peer, String>| {
+        peer.as_ref()
+            .map_or_else(Known::unknown, |peer| peer.version.clone())
+    };
     let versions: Vec<Known<String>> = members.iter().map(|(_, peer)| version_of(peer)).collect();
-    common_value(versions.iter().filter_map(Known::value).map(String::as_str), versions.iter().find_map(Known::why))
+    common_value(
+        versions.iter().filter_map(Known::value).map(String::as_str),
+        versions.iter().find_map(Known::why),
+    )
 }

@@ -35,7 +35,8 @@ impl<'a, S, D> ProbedPod<'a, S, D> {
     }
 }
 
-/// All pods, in the order of StatefulSets and ordinals. An engine parses them once for each call into it.
+/// All pods, in the order of StatefulSets and ordinals. An engine parses them once for each call
+/// into it.
 pub(crate) struct ProbedPods<'a, S, D = ()>(Vec<ProbedPod<'a, S, D>>);
 
 /// Parses the state of each pod's server with `read`.
@@ -44,12 +45,28 @@ pub(crate) fn parse<'a, 'o, S>(
     outputs: &[&'o ProbeOutput],
     read: impl Fn(&[&'o ProbeOutput], &Pod) -> Result<S, String>,
 ) -> ProbedPods<'a, S> {
-    ProbedPods(pods.iter().map(|pod| ProbedPod { pod, server: read(outputs, pod), details: () }).collect())
+    ProbedPods(
+        pods.iter()
+            .map(|pod| ProbedPod {
+                pod,
+                server: read(outputs, pod),
+                details: (),
+            })
+            .collect(),
+    )
 }
 
 impl<'a, S> ProbedPods<'a, S> {
     pub(crate) fn with_details<D>(self, read: impl Fn(&Pod) -> D) -> ProbedPods<'a, S, D> {
-        let add = |ProbedPod { pod, server, details: () }| ProbedPod { pod, server, details: read(pod) };
+        let add = |ProbedPod {
+                       pod,
+                       server,
+                       details: (),
+                   }| ProbedPod {
+            pod,
+            server,
+            details: read(pod),
+        };
         ProbedPods(self.0.into_iter().map(add).collect())
     }
 }
@@ -64,7 +81,10 @@ impl<'a, S, D> ProbedPods<'a, S, D> {
     }
 
     /// The only match: a name or an address that several members share identifies none of them.
-    pub(crate) fn find_unique(&self, matches: impl Fn(&ProbedPod<'a, S, D>) -> bool) -> Option<&ProbedPod<'a, S, D>> {
+    pub(crate) fn find_unique(
+        &self,
+        matches: impl Fn(&ProbedPod<'a, S, D>) -> bool,
+    ) -> Option<&ProbedPod<'a, S, D>> {
         let mut found = self.iter().filter(|probed| matches(probed));
         found.next().filter(|_| found.next().is_none())
     }
@@ -76,7 +96,8 @@ impl<'a, S, D> ProbedPods<'a, S, D> {
 
     /// The pods whose servers have responded.
     pub(crate) fn responding(&self) -> impl Iterator<Item = (&ProbedPod<'a, S, D>, &S)> + Clone {
-        self.iter().filter_map(|probed| Some((probed, probed.server()?)))
+        self.iter()
+            .filter_map(|probed| Some((probed, probed.server()?)))
     }
 
     /// The servers that have responded.
@@ -86,7 +107,9 @@ impl<'a, S, D> ProbedPods<'a, S, D> {
 
     /// Why the first server without a response has none.
     pub(crate) fn first_error(&self) -> Option<&str> {
-        self.iter().find_map(|probed| probed.server.as_ref().err()).map(String::as_str)
+        self.iter()
+            .find_map(|probed| probed.server.as_ref().err())
+            .map(String::as_str)
     }
 
     /// The version, if all servers that have responded have the same.
@@ -94,18 +117,25 @@ impl<'a, S, D> ProbedPods<'a, S, D> {
         common_value(self.servers().map(of), self.first_error())
     }
 
-    /// Returns the first usable result from the pods that `include` selects. The pod to be removed is usually skipped: its view may be stale.
+    /// Returns the first usable result from the pods that `include` selects. The pod to be removed
+    /// is usually skipped: its view may be stale.
     pub(crate) fn first_answer<'s, T>(
         &'s self,
         include: impl Fn(&Pod) -> bool,
         read: impl Fn(&'s ProbedPod<'a, S, D>) -> Result<T, String>,
     ) -> Result<T, String> {
         let results = self.iter().filter(|probed| include(probed.pod)).map(read);
-        results.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
+        results
+            .reduce(Result::or)
+            .unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
     }
 
     /// Judges the server of a pod. Without its response, the verdict is unknown.
-    pub(crate) fn judge(&self, pod: &str, judge: impl FnOnce(&ProbedPod<'a, S, D>, &S) -> Verdict) -> Verdict {
+    pub(crate) fn judge(
+        &self,
+        pod: &str,
+        judge: impl FnOnce(&ProbedPod<'a, S, D>, &S) -> Verdict,
+    ) -> Verdict {
         match self.named(pod).map(|probed| (probed, &probed.server)) {
             Some((probed, Ok(server))) => judge(probed, server),
             Some((_, Err(why))) => Verdict::unknown(format!("{pod} does not respond ({why})")),
@@ -138,22 +168,34 @@ impl<'s, 'a, S, D> IntoIterator for &'s ProbedPods<'a, S, D> {
 }
 
 impl<S, D> ProbedPods<'_, S, D> {
-    /// Sets [`Member::unshared`](crate::model::Member::unshared) if there are several primaries. `amount` describes the data of its first server that
-    /// the second lacks, if that is known.
+    /// Sets [`Member::unshared`](crate::model::Member::unshared) if there are several primaries.
+    /// `amount` describes the data of its first server that the second lacks, if that is known.
     pub(crate) fn compare_primaries(
         &self,
         mut topology: Topology,
         amount: impl Fn(&S, &S) -> Option<String>,
     ) -> Topology {
-        let primaries: Vec<_> = topology.primaries().map(|member| member.pod.clone()).collect();
+        let primaries: Vec<_> = topology
+            .primaries()
+            .map(|member| member.pod.clone())
+            .collect();
         let server = |pod: &PodName| self.answer_of(pod.as_str()).ok();
-        for member in
-            topology.members.iter_mut().filter(|member| primaries.len() > 1 && primaries.contains(&member.pod))
+        for member in topology
+            .members
+            .iter_mut()
+            .filter(|member| primaries.len() > 1 && primaries.contains(&member.pod))
         {
-            let describe =
-                |other: &PodName| Some(format!("{} that {other} lacks", amount(server(&member.pod)?, server(other)?)?));
-            let all: Option<Vec<String>> =
-                primaries.iter().filter(|other| **other != member.pod).map(describe).collect();
+            let describe = |other: &PodName| {
+                Some(format!(
+                    "{} that {other} lacks",
+                    amount(server(&member.pod)?, server(other)?)?
+                ))
+            };
+            let all: Option<Vec<String>> = primaries
+                .iter()
+                .filter(|other| **other != member.pod)
+                .map(describe)
+                .collect();
             member.unshared = all.map(|all| crate::phrase::list(&all));
         }
         topology

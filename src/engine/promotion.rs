@@ -1,9 +1,13 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload};
+use crate::model::{
+    ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload,
+};
 use crate::phrase::{command, kubectl};
-use crate::plan::{AppliedWhen, BoundVolume, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
+use crate::plan::{
+    AppliedWhen, BoundVolume, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo,
+};
 
 /// An engine's functions for switchover and failover.
 pub struct Promoter {
@@ -11,28 +15,35 @@ pub struct Promoter {
     pub default_port: u16,
     /// See [`Engine::promotion`](super::Engine::promotion).
     pub(crate) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
-    /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
-    /// there, or if there cannot be such data.
+    /// Returns the probe for data that exists only on the old primary: a read-only command in its
+    /// container. `None` if no command can run there, or if there cannot be such data.
     pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
-    /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and all others replicate from it. `None`
-    /// if the engine cannot do that.
+    /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and
+    /// all others replicate from it. `None` if the engine cannot do that.
     pub repair: fn(&ProbeAnswers<'_>, &RepairRequest<'_>) -> Option<Promotion>,
-    /// The operation that ends all client sessions of a member, if clients are redirected to a candidate before it is promoted.
+    /// The operation that ends all client sessions of a member, if clients are redirected to a
+    /// candidate before it is promoted.
     pub disconnect_clients: fn() -> Option<Operation>,
-    /// Returns the primary that a candidate would replace, if there are several primaries, each for a part of the data.
+    /// Returns the primary that a candidate would replace, if there are several primaries, each for
+    /// a part of the data.
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
     pub manager: FailoverManager,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
-    /// Returns why the servers of an installation cannot take other roles, so that a promotion must exchange volumes.
+    /// Returns why the servers of an installation cannot take other roles, so that a promotion must
+    /// exchange volumes.
     pub why_primary_stays: fn(&ProbeAnswers<'_>, &Workload, &PodName) -> Option<Objection>,
-    /// Whether volumes that an exchange has left fenced can rejoin. Otherwise their member is rebuilt.
+    /// Whether volumes that an exchange has left fenced can rejoin. Otherwise their member is
+    /// rebuilt.
     pub rejoins_after_exchange: bool,
-    /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
-    pub saved_as_primary: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
+    /// The evidence that the volume of a replica has the configuration of a primary, as after a
+    /// manual switchover.
+    pub saved_as_primary:
+        fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
 }
 
-/// The part of an engine that can decide by itself who accepts writes: Patroni, Sentinel, Group Replication.
+/// The part of an engine that can decide by itself who accepts writes: Patroni, Sentinel, Group
+/// Replication.
 pub struct FailoverManager {
     /// Whether it decides in this database. A failed primary that restarts then need not be fenced.
     pub is_active: fn(&ProbeAnswers<'_>) -> bool,
@@ -40,9 +51,11 @@ pub struct FailoverManager {
     pub overrules_operator: fn(&Workload) -> bool,
     /// Refuses a promotion because a failover manager that cannot be asked decides the roles.
     pub check_no_other: fn(&ProbeAnswers<'_>) -> Option<Objection>,
-    /// Returns the checks that it is not about to replace a primary. Only then may the fence of an abandoned run end.
+    /// Returns the checks that it is not about to replace a primary. Only then may the fence of an
+    /// abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
-    /// Returns the steps that make it forget pods that no longer exist; with `true` also if it lists none yet.
+    /// Returns the steps that make it forget pods that no longer exist; with `true` also if it
+    /// lists none yet.
     pub forget_former_pods: fn(&ProbeAnswers<'_>, bool) -> Vec<Step>,
     /// The hint for a failover that is refused because too few members are up.
     pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
@@ -94,23 +107,44 @@ pub struct MemberServer {
 impl MemberServer {
     /// A container in which commands run, and to which no member has to connect.
     pub(crate) fn in_container(pod: &Pod, container: ContainerName) -> Self {
-        Self { pod: ObjectRef::of(&pod.meta), container, host: None }
+        Self {
+            pod: ObjectRef::of(&pod.meta),
+            container,
+            host: None,
+        }
     }
 
     /// The hint for replicas that do not replicate from this primary.
     pub(crate) fn repair_hint(&self) -> String {
-        format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
+        format!(
+            "`{}` makes all members replicate from it",
+            command("promote --to {}", &[&self.pod.name])
+        )
     }
 
-    /// Ends the sessions of a member that is not the primary: a Service that changes does not close connections, and pools keep them.
+    /// Ends the sessions of a member that is not the primary: a Service that changes does not close
+    /// connections, and pools keep them.
     pub fn disconnect_clients(&self, operation: Operation) -> Step {
-        let effect = self.command(format!("disconnect the remaining clients of {}", self.pod.name), operation);
-        Step::idempotent(effect, Undo::NotNeeded { why: "clients reconnect".to_owned() }, Timeout::seconds(60))
+        let effect = self.command(
+            format!("disconnect the remaining clients of {}", self.pod.name),
+            operation,
+        );
+        Step::idempotent(
+            effect,
+            Undo::NotNeeded {
+                why: "clients reconnect".to_owned(),
+            },
+            Timeout::seconds(60),
+        )
     }
 
     /// A step that takes the member out of service before its restart, and can be repeated.
     pub(crate) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
-        Step::idempotent(self.command(description, operation), undo, Timeout::seconds(300))
+        Step::idempotent(
+            self.command(description, operation),
+            undo,
+            Timeout::seconds(300),
+        )
     }
 
     /// The name of the pod.
@@ -120,7 +154,11 @@ impl MemberServer {
 
     /// A command in this container.
     pub fn process(&self, operation: Operation) -> Process {
-        Process { pod: self.pod.clone(), container: self.container.clone(), operation }
+        Process {
+            pod: self.pod.clone(),
+            container: self.container.clone(),
+            operation,
+        }
     }
 
     /// The effect of a command in this container that runs once.
@@ -162,7 +200,8 @@ pub enum Redirect {
     /// Right before the promotion, so that kube-proxy applies the change meanwhile.
     #[default]
     BeforePromotion,
-    /// Right after it. An undo then finds no clients on the candidate, where privileged users could write.
+    /// Right after it. An undo then finds no clients on the candidate, where privileged users could
+    /// write.
     AfterPromotion,
     /// The failover manager redirects them, with its own labels.
     ByFailoverManager,
@@ -201,7 +240,8 @@ pub struct FailedPrimary {
     pub node: Option<NodeName>,
     /// False if that node cannot confirm that the pod has stopped, or mount a volume.
     pub node_ready: bool,
-    /// A failed or deleted node that still has one of its volumes attached, although its pod was replaced by one on a working node.
+    /// A failed or deleted node that still has one of its volumes attached, although its pod was
+    /// replaced by one on a working node.
     pub former_node: Option<NodeName>,
 }
 
@@ -216,12 +256,17 @@ impl FailedPrimary {
 
     /// The node on which it has run, if that is not ready, or deleted.
     pub fn lost_node(&self) -> Option<&NodeName> {
-        self.node.as_ref().filter(|_| !self.node_ready).or(self.former_node.as_ref())
+        self.node
+            .as_ref()
+            .filter(|_| !self.node_ready)
+            .or(self.former_node.as_ref())
     }
 
-    /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
+    /// Refuses a failover with a member that cannot replicate from the candidate. The override
+    /// leaves it out.
     pub(crate) fn diverged_replica(name: &str, evidence: &str) -> Objection {
-        let rule = "it may have data that the candidate does not have, and cannot replicate from it";
+        let rule =
+            "it may have data that the candidate does not have, and cannot replicate from it";
         Rule::Diverged
             .permanent(format!("{name} {evidence}"))
             .limit(rule)
@@ -229,19 +274,29 @@ impl FailedPrimary {
             .hint(format!("leave {name} out, and rebuild it afterwards"))
     }
 
-    /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
+    /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the
+    /// setting after which a dead connection ends.
     pub(crate) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let pod = &self.pod;
         let objection = |rule: String| {
-            Rule::PrimaryResponds.transient(format!("{replica} still reports a connection to {pod}")).limit(rule).hint(
-                format!("wait for {timeout} (60 s by default); if the connection persists, {pod} is still running"),
-            )
+            Rule::PrimaryResponds
+                .transient(format!("{replica} still reports a connection to {pod}"))
+                .limit(rule)
+                .hint(format!(
+                    "wait for {timeout} (60 s by default); if the connection persists, {pod} is \
+                     still running"
+                ))
         };
         if self.node_ready && self.node.is_some() {
-            objection("a primary that still runs accepts writes after the data loss was measured".to_owned())
-                .under(Rule::PrimaryRunning)
+            objection(
+                "a primary that still runs accepts writes after the data loss was measured"
+                    .to_owned(),
+            )
+            .under(Rule::PrimaryRunning)
         } else {
-            objection(format!("Kubernetes cannot confirm that {pod} has stopped, so no replica may be connected"))
+            objection(format!(
+                "Kubernetes cannot confirm that {pod} has stopped, so no replica may be connected"
+            ))
         }
     }
 }
@@ -253,13 +308,18 @@ pub struct DataLoss {
     pub bytes: Known<u64>,
     /// Committed transactions that exist only on the failed primary.
     pub transactions: Known<u64>,
-    /// An indirect measure for the plan's summary, such as the age of the candidate's last transaction.
+    /// An indirect measure for the plan's summary, such as the age of the candidate's last
+    /// transaction.
     pub estimate: Option<String>,
 }
 
 impl DataLoss {
     pub(crate) fn unknown(why: String) -> Self {
-        Self { bytes: Known::unknown(&why), transactions: Known::Unknown(why), estimate: None }
+        Self {
+            bytes: Known::unknown(&why),
+            transactions: Known::Unknown(why),
+            estimate: None,
+        }
     }
 }
 
@@ -300,13 +360,18 @@ impl Rejoin {
 
     /// A helper pod that reports the position of a member.
     pub(crate) fn reading(member: &PodName, operation: Operation) -> Self {
-        Self::alone(format!("read the position of {member} from its volumes, in a helper pod"), operation)
+        Self::alone(
+            format!("read the position of {member} from its volumes, in a helper pod"),
+            operation,
+        )
     }
 
     /// A helper pod that only reads the volumes of the failed primary `from`.
     pub(crate) fn measuring(from: &str, operation: Operation, input: Process) -> Self {
         Self {
-            description: format!("measure the data loss on the volumes of {from}, in a helper pod on another node"),
+            description: format!(
+                "measure the data loss on the volumes of {from}, in a helper pod on another node"
+            ),
             operation,
             input: Some(input),
             port: None,
@@ -336,7 +401,8 @@ pub struct PromotionRequest<'a> {
     /// The new primary.
     pub candidate: MemberServer,
     pub old_primary: OldPrimary,
-    /// In an exchange of volumes: the old primary, in whose pod the data of the candidate starts again.
+    /// In an exchange of volumes: the old primary, in whose pod the data of the candidate starts
+    /// again.
     pub exchange: Option<MemberServer>,
     /// The other replicas.
     pub siblings: Vec<MemberServer>,
@@ -350,32 +416,36 @@ pub struct PromotionRequest<'a> {
     pub path: SwitchoverPath,
     /// Whether pods of this revision have restarted as replicas before.
     pub restart_is_safe: bool,
-    /// The Service of a proxy that was installed with the database, and finds the primary by itself.
+    /// The Service of a proxy that was installed with the database, and finds the primary by
+    /// itself.
     pub proxy: Option<String>,
     /// The host through which to test a write at the end, if requested.
     pub verify_host: Option<String>,
     /// The current restart back-off of the old primary's container, in seconds.
     pub restart_backoff: Known<u64>,
-    /// The step that deletes the pod of the old primary once its server has stopped, if a new pod starts before the back-off ends.
+    /// The step that deletes the pod of the old primary once its server has stopped, if a new pod
+    /// starts before the back-off ends.
     pub replace_pod: Option<Step>,
 }
 
-/// A repair of replication. All members that run respond, and no other member than `primary` accepts writes.
+/// A repair of replication. All members that run respond, and no other member than `primary`
+/// accepts writes.
 pub struct RepairRequest<'a> {
     pub workload: &'a Workload,
     /// The member that is or becomes the primary.
     pub primary: MemberServer,
     /// All other members that run.
     pub replicas: Vec<MemberServer>,
-    /// A failed primary that is still fenced, and must rejoin. Only set if `primary` has that role already.
+    /// A failed primary that is still fenced, and must rejoin. Only set if `primary` has that role
+    /// already.
     pub fenced: Option<&'a FailedPrimary>,
     /// Whether an abandoned run may have left settings that probes do not show.
     pub has_leftovers: bool,
 }
 
 impl RepairRequest<'_> {
-    /// Refuses a promotion while a member is configured to replicate from a server outside the StatefulSet, or from a member that was
-    /// scaled away: that server may be the primary.
+    /// Refuses a promotion while a member is configured to replicate from a server outside the
+    /// StatefulSet, or from a member that was scaled away: that server may be the primary.
     pub(crate) fn check_upstream(
         &self,
         answers: &ProbeAnswers<'_>,
@@ -387,19 +457,37 @@ impl RepairRequest<'_> {
             return None;
         }
         let host = host.unwrap_or("an unknown server");
-        let measured = format!("{} replicates from {host}, which is not a member", member.pod.name);
-        let objection = Rule::Upstream.permanent(measured).limit("that server may be the primary, with newer data");
+        let measured = format!(
+            "{} replicates from {host}, which is not a member",
+            member.pod.name
+        );
+        let objection = Rule::Upstream
+            .permanent(measured)
+            .limit("that server may be the primary, with newer data");
         let meta = &self.workload.meta;
-        Some(match host.split('.').next().and_then(|pod| self.workload.ordinal_of(pod)) {
-            Some(ordinal) => {
-                let replicas = ordinal.saturating_sub(self.workload.first_ordinal).saturating_add(1);
-                objection.hint(format!(
-                    "bring it back: `{}`",
-                    kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace])
-                ))
-            }
-            None => objection.hint("an address may be that of a member's former pod").under(Rule::UpstreamUnknown),
-        })
+        Some(
+            match host
+                .split('.')
+                .next()
+                .and_then(|pod| self.workload.ordinal_of(pod))
+            {
+                Some(ordinal) => {
+                    let replicas = ordinal
+                        .saturating_sub(self.workload.first_ordinal)
+                        .saturating_add(1);
+                    objection.hint(format!(
+                        "bring it back: `{}`",
+                        kubectl(
+                            "scale statefulset {} --replicas {} -n {}",
+                            &[&meta.name, &replicas, &meta.namespace]
+                        )
+                    ))
+                }
+                None => objection
+                    .hint("an address may be that of a member's former pod")
+                    .under(Rule::UpstreamUnknown),
+            },
+        )
     }
 }
 
@@ -410,12 +498,14 @@ impl PromotionRequest<'_> {
     }
 }
 
-/// An engine's part of an exchange of volumes. There, `promote` makes the data of the candidate ready to start as the primary.
+/// An engine's part of an exchange of volumes. There, `promote` makes the data of the candidate
+/// ready to start as the primary.
 #[derive(Clone, Debug, Default)]
 pub struct Handover {
     /// The preconditions of deleting the pod of the primary.
     pub may_stop: Vec<Check>,
-    /// What an undo requires once the promotion has begun, if the role of the candidate does not show it.
+    /// What an undo requires once the promotion has begun, if the role of the candidate does not
+    /// show it.
     pub is_unpromoted: Option<Check>,
     /// What is awaited afterwards, before the promotion.
     pub stopped_when: Vec<Check>,
@@ -427,13 +517,14 @@ pub struct Handover {
     pub demote: Vec<Step>,
 }
 
-/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients are redirected right before or after
-/// `promote`.
+/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients
+/// are redirected right before or after `promote`.
 #[derive(Clone, Debug, Default)]
 pub struct Promotion {
     /// Reasons not to promote this candidate.
     pub objections: Vec<Objection>,
-    /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3 s".
+    /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3
+    /// s".
     pub summary: String,
     /// Notes shown with the plan, and again at the end of the run.
     pub notes: Vec<String>,
@@ -449,27 +540,32 @@ pub struct Promotion {
     pub after: Vec<Step>,
     /// How many steps of `after` must be done before commits find enough synchronous replicas.
     pub steps_until_commits: usize,
-    /// Whether clients can be redirected and the candidate promoted without checks in between: none of these steps has to be verified before
-    /// the next one.
+    /// Whether clients can be redirected and the candidate promoted without checks in between: none
+    /// of these steps has to be verified before the next one.
     pub in_one_batch: bool,
     /// The step that tests a write, if requested.
     pub verify_write: Option<Step>,
     /// In a failover: the data loss.
     pub loss: Option<DataLoss>,
-    /// In a failover: a helper pod that reads the volumes of the failed primary, and fails if more would be lost than was accepted.
+    /// In a failover: a helper pod that reads the volumes of the failed primary, and fails if more
+    /// would be lost than was accepted.
     pub limit_loss: Option<Rejoin>,
-    /// In a failover: why the failed primary must not restart unchanged once its pod is deleted, although no other one was promoted.
+    /// In a failover: why the failed primary must not restart unchanged once its pod is deleted,
+    /// although no other one was promoted.
     pub restart_risk: Option<String>,
     /// How the volumes of a fenced primary are prepared for its rejoin.
     pub rejoin: Option<Rejoin>,
-    /// The step that makes a fenced primary a replica once it is running again, if its volumes cannot be prepared before.
+    /// The step that makes a fenced primary a replica once it is running again, if its volumes
+    /// cannot be prepared before.
     pub demote_on_return: Option<Step>,
-    /// In a failover where a manager makes the failed primary a replica: the check for its rejoin. The failed primary's pod is deleted only
-    /// once there is a new primary, because it would still be the primary if it restarted before.
+    /// In a failover where a manager makes the failed primary a replica: the check for its rejoin.
+    /// The failed primary's pod is deleted only once there is a new primary, because it would still
+    /// be the primary if it restarted before.
     pub rejoins_when: Option<Check>,
     pub handover: Handover,
-    /// Whether the failover manager promotes the candidate only while the old primary is down. `promote` then waits for that, and `handover` has
-    /// the checks before the pod is deleted and the steps after it may start again.
+    /// Whether the failover manager promotes the candidate only while the old primary is down.
+    /// `promote` then waits for that, and `handover` has the checks before the pod is deleted and
+    /// the steps after it may start again.
     pub needs_absence: bool,
     /// When clients are redirected.
     pub redirect: Redirect,
@@ -479,13 +575,24 @@ pub struct Promotion {
 
 impl Promotion {
     pub(crate) fn refused(objections: Vec<Objection>) -> Self {
-        Self { objections, ..Self::default() }
+        Self {
+            objections,
+            ..Self::default()
+        }
     }
 
-    /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
+    /// Builds the steps, unless an objection cannot be overridden: they may need a value that is
+    /// missing then.
     pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
         let can_override = objections.iter().all(Objection::can_be_overridden);
-        Self { objections, ..if can_override { plan() } else { Self::default() } }
+        Self {
+            objections,
+            ..if can_override {
+                plan()
+            } else {
+                Self::default()
+            }
+        }
     }
 
     /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
@@ -501,9 +608,16 @@ impl Promotion {
 
 /// A step that only waits until a check holds.
 pub(crate) fn wait_until(check: Check, timeout: Timeout) -> Step {
-    let effect = Effect::Wait { description: format!("wait until {check}") };
-    let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
-    Step { ensures: vec![check], ..Step::idempotent(effect, undo, timeout) }
+    let effect = Effect::Wait {
+        description: format!("wait until {check}"),
+    };
+    let undo = Undo::NotNeeded {
+        why: "waiting changes nothing".to_owned(),
+    };
+    Step {
+        ensures: vec![check],
+        ..Step::idempotent(effect, undo, timeout)
+    }
 }
 
 /// A step without preconditions.
@@ -514,5 +628,9 @@ pub(crate) fn step(
     undo: Undo,
     timeout: Timeout,
 ) -> Step {
-    Step { applied_when, ensures, ..Step::idempotent(effect, undo, timeout) }
+    Step {
+        applied_when,
+        ensures,
+        ..Step::idempotent(effect, undo, timeout)
+    }
 }

@@ -45,22 +45,40 @@ impl Rebuild {
     pub const TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
     pub(crate) fn refused(objection: Objection) -> Self {
-        Self { objection: Some(objection), ..Self::default() }
+        Self {
+            objection: Some(objection),
+            ..Self::default()
+        }
     }
 
-    /// A rebuild that depends on scripts, which cannot be inspected. `risk` is what an empty member may do instead of joining.
+    /// A rebuild that depends on scripts, which cannot be inspected. `risk` is what an empty member
+    /// may do instead of joining.
     pub(crate) fn by_template(risk: &str) -> Self {
-        let objection = Rule::NewCluster.permanent(format!("an empty member {risk}")).limit("it must join the others");
-        Self::refused(objection.hint("check what the template does for this ordinal").under(Rule::SelfJoin))
+        let objection = Rule::NewCluster
+            .permanent(format!("an empty member {risk}"))
+            .limit("it must join the others");
+        Self::refused(
+            objection
+                .hint("check what the template does for this ordinal")
+                .under(Rule::SelfJoin),
+        )
     }
 }
 
-/// Refuses a member that may be a voter. With an empty volume, it could elect a leader that lacks committed changes.
+/// Refuses a member that may be a voter. With an empty volume, it could elect a leader that lacks
+/// committed changes.
 pub(crate) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
-    let quorums = answers.topology.parts.iter().filter(|part| part.needs == Needs::Quorum);
+    let quorums = answers
+        .topology
+        .parts
+        .iter()
+        .filter(|part| part.needs == Needs::Quorum);
     let mut votes = quorums.flat_map(|part| &part.copies).peekable();
-    let may_be_own =
-        |vote: &PartCopy| vote.pod.as_ref().map_or(vote.state != CopyState::InSync, |pod| pod == request.name);
+    let may_be_own = |vote: &PartCopy| {
+        vote.pod
+            .as_ref()
+            .map_or(vote.state != CopyState::InSync, |pod| pod == request.name)
+    };
     if votes.peek().is_some() && !votes.any(may_be_own) {
         return Rebuild::default();
     }

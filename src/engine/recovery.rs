@@ -1,4 +1,5 @@
-//! The recovery of a cluster that has lost its majority: the engine compares the positions of the members, and starts the newest one alone.
+//! The recovery of a cluster that has lost its majority: the engine compares the positions of the
+//! members, and starts the newest one alone.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,14 +33,21 @@ pub trait Recovery {
         Some(super::answer::one_line(report))
     }
 
-    /// Whether a member at the position `one` has every write that a member at `other` may have acknowledged.
+    /// Whether a member at the position `one` has every write that a member at `other` may have
+    /// acknowledged.
     fn includes(&self, one: &str, other: &str) -> bool;
 
-    /// How the newest member starts the cluster. `running` are the other survivors whose servers keep running.
+    /// How the newest member starts the cluster. `running` are the other survivors whose servers
+    /// keep running.
     ///
     /// # Errors
     /// If the place of the data is unknown.
-    fn bootstrap(&self, newest: &Survivor, running: &[&Survivor], place: &DataPlace<'_>) -> Result<Start, Objection>;
+    fn bootstrap(
+        &self,
+        newest: &Survivor,
+        running: &[&Survivor],
+        place: &DataPlace<'_>,
+    ) -> Result<Start, Objection>;
 
     /// How another survivor joins; `None` if it needs new volumes.
     fn join(&self, member: &Survivor, newest: &Survivor, place: &DataPlace<'_>) -> Option<Start>;
@@ -58,7 +66,8 @@ pub struct DataPlace<'a> {
 pub struct Survivor {
     /// The member that has it now.
     pub owner: PodName,
-    /// The server that runs with it afterwards. That is another member after an exchange of volumes.
+    /// The server that runs with it afterwards. That is another member after an exchange of
+    /// volumes.
     pub server: MemberServer,
     /// Whether that server runs with it now, and responds.
     pub is_running: bool,
@@ -84,8 +93,13 @@ pub struct Start {
 
 /// The numbers in a position, in their order; `None` without any.
 pub(crate) fn numbers(position: &str) -> Option<Vec<u64>> {
-    let words = position.split(|one: char| !one.is_ascii_digit()).filter(|word| !word.is_empty());
-    words.map(|word| word.parse().ok()).collect::<Option<Vec<_>>>().filter(|numbers| !numbers.is_empty())
+    let words = position
+        .split(|one: char| !one.is_ascii_digit())
+        .filter(|word| !word.is_empty());
+    words
+        .map(|word| word.parse().ok())
+        .collect::<Option<Vec<_>>>()
+        .filter(|numbers| !numbers.is_empty())
 }
 
 /// The checks of a recovery, for all engines.
@@ -115,13 +129,15 @@ impl Condition for Recovering {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let mut serving = answers.topology.serving();
         match self {
-            Self::NobodyServes => serving
-                .next()
-                .map_or(Verdict::Holds, |member| Verdict::broken(format!("{} accepts writes again", member.pod))),
-            Self::HasRole => holds_if(answers.topology.has_role(&pod.into()), || format!("{pod} does not respond yet")),
-            Self::Serves => {
-                holds_if(serving.any(|member| member.pod.as_str() == pod), || format!("{pod} accepts no writes yet"))
-            }
+            Self::NobodyServes => serving.next().map_or(Verdict::Holds, |member| {
+                Verdict::broken(format!("{} accepts writes again", member.pod))
+            }),
+            Self::HasRole => holds_if(answers.topology.has_role(&pod.into()), || {
+                format!("{pod} does not respond yet")
+            }),
+            Self::Serves => holds_if(serving.any(|member| member.pod.as_str() == pod), || {
+                format!("{pod} accepts no writes yet")
+            }),
         }
     }
 }

@@ -1,8 +1,12 @@
-//! The frame of a switchover and of a failover: all members respond, and then the engine plans with their states.
+//! The frame of a switchover and of a failover: all members respond, and then the engine plans with
+//! their states.
 
 use super::answer::stdout_of;
 use super::probed::{ProbedPod, ProbedPods};
-use super::{FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest};
+use super::{
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
+    RepairRequest,
+};
 use crate::model::{Objection, Rule};
 
 /// The state of a server that can be promoted.
@@ -67,7 +71,8 @@ fn responding<'a, S: Replication>(
     member: &'a MemberServer,
 ) -> Result<Responding<'a, S>, Objection> {
     let pod = &member.pod.name;
-    let unresponsive = |why| Rule::Unresponsive.unknown(format!("{} does not respond: {why}", S::reporter(pod)));
+    let unresponsive =
+        |why| Rule::Unresponsive.unknown(format!("{} does not respond: {why}", S::reporter(pod)));
     Ok((member, probed_pods.answer_of(pod).map_err(unresponsive)?))
 }
 
@@ -80,8 +85,20 @@ impl<'a, S: Replication> Switchover<'a, S> {
     ) -> Result<Self, Objection> {
         let read = |member| responding(probed_pods, member);
         let ((_, primary), (_, candidate)) = (read(from)?, read(&request.candidate)?);
-        let siblings = request.siblings.iter().map(read).collect::<Result<_, _>>()?;
-        Ok(Self { request, answers, probed_pods, from, primary, candidate, siblings })
+        let siblings = request
+            .siblings
+            .iter()
+            .map(read)
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            request,
+            answers,
+            probed_pods,
+            from,
+            primary,
+            candidate,
+            siblings,
+        })
     }
 
     /// The old primary, then its replicas.
@@ -91,7 +108,8 @@ impl<'a, S: Replication> Switchover<'a, S> {
 
     /// The candidate, then its siblings.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = Responding<'a, S>> + Clone {
-        std::iter::once((&self.request.candidate, self.candidate)).chain(self.siblings.iter().copied())
+        std::iter::once((&self.request.candidate, self.candidate))
+            .chain(self.siblings.iter().copied())
     }
 
     /// The replicas of the new primary: the old one, then the siblings.
@@ -99,7 +117,10 @@ impl<'a, S: Replication> Switchover<'a, S> {
         std::iter::once(self.from).chain(&self.request.siblings)
     }
 
-    pub(crate) fn probed_pod(&self, member: &MemberServer) -> Option<&'a ProbedPod<'a, S, S::Details>> {
+    pub(crate) fn probed_pod(
+        &self,
+        member: &MemberServer,
+    ) -> Option<&'a ProbedPod<'a, S, S::Details>> {
         self.probed_pods.named(&member.pod.name)
     }
 }
@@ -111,11 +132,24 @@ impl<'a, S: Replication> Failover<'a, S> {
         probed_pods: &'a ProbedPods<'a, S, S::Details>,
         failed_primary: &'a FailedPrimary,
     ) -> Result<Self, Objection> {
-        let read =
-            |member| responding(probed_pods, member).map_err(|one| one.limit("all remaining members must respond"));
+        let read = |member| {
+            responding(probed_pods, member)
+                .map_err(|one| one.limit("all remaining members must respond"))
+        };
         let (_, candidate) = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(read).collect::<Result<_, _>>()?;
-        Ok(Self { request, answers, probed_pods, failed_primary, candidate, siblings })
+        let siblings = request
+            .siblings
+            .iter()
+            .map(read)
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            request,
+            answers,
+            probed_pods,
+            failed_primary,
+            candidate,
+            siblings,
+        })
     }
 
     pub(crate) fn candidate_name(&self) -> &'a str {
@@ -124,31 +158,51 @@ impl<'a, S: Replication> Failover<'a, S> {
 
     /// The candidate, then its siblings.
     pub(crate) fn members(&self) -> impl Iterator<Item = Responding<'a, S>> + Clone {
-        std::iter::once((&self.request.candidate, self.candidate)).chain(self.siblings.iter().copied())
+        std::iter::once((&self.request.candidate, self.candidate))
+            .chain(self.siblings.iter().copied())
     }
 
-    pub(crate) fn probed_pod(&self, member: &MemberServer) -> Option<&'a ProbedPod<'a, S, S::Details>> {
+    pub(crate) fn probed_pod(
+        &self,
+        member: &MemberServer,
+    ) -> Option<&'a ProbedPod<'a, S, S::Details>> {
         self.probed_pods.named(&member.pod.name)
     }
 
-    /// The output of the probe that has measured the data loss in the failed primary's container, or why there is none.
+    /// The output of the probe that has measured the data loss in the failed primary's container,
+    /// or why there is none.
     pub(crate) fn measured_loss(&self, probe: &str) -> Result<&'a str, String> {
         let failed = self.failed_primary;
-        let probed = self.probed_pods.named(failed.pod.as_str()).filter(|_| failed.server.is_some());
-        stdout_of(self.answers.outputs, probed.ok_or_else(|| failed.why_unmeasurable())?.pod, probe)
+        let probed = self
+            .probed_pods
+            .named(failed.pod.as_str())
+            .filter(|_| failed.server.is_some());
+        stdout_of(
+            self.answers.outputs,
+            probed.ok_or_else(|| failed.why_unmeasurable())?.pod,
+            probe,
+        )
     }
 }
 
 /// Refuses the candidate of a failover, because its sibling `other` has more data.
 pub(crate) fn not_most_advanced(other: &str, measured: String) -> Objection {
-    Rule::Lag.permanent(measured).limit("the most advanced replica must be promoted").hint(format!("use --to {other}"))
+    Rule::Lag
+        .permanent(measured)
+        .limit("the most advanced replica must be promoted")
+        .hint(format!("use --to {other}"))
 }
 
 /// Refuses a candidate that the other members could not find again after its restart.
 pub(crate) fn check_dns_name(candidate: &MemberServer) -> Option<Objection> {
     candidate.host.is_none().then(|| {
-        let measured = format!("{} has no DNS name in the governing Service", candidate.pod.name);
-        Rule::Clients.permanent(measured).limit("the other members need a stable DNS name to connect to it")
+        let measured = format!(
+            "{} has no DNS name in the governing Service",
+            candidate.pod.name
+        );
+        Rule::Clients
+            .permanent(measured)
+            .limit("the other members need a stable DNS name to connect to it")
     })
 }
 
@@ -159,6 +213,9 @@ impl RepairRequest<'_> {
         probed_pods: &'a ProbedPods<'_, S, S::Details>,
     ) -> Option<(&'a S, Vec<Responding<'a, S>>)> {
         let read = |member| responding(probed_pods, member).ok();
-        Some((read(&self.primary)?.1, self.replicas.iter().map(read).collect::<Option<_>>()?))
+        Some((
+            read(&self.primary)?.1,
+            self.replicas.iter().map(read).collect::<Option<_>>()?,
+        ))
     }
 }

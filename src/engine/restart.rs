@@ -6,16 +6,20 @@ use crate::plan::{Check, Step};
 
 /// An engine's part of a restart or migration.
 pub struct Restart {
-    /// Plans the steps around a short downtime, after which the member restarts on another node with its volumes. Excludes the member's
-    /// own shutdown handling, and does not check that it is safe to stop.
+    /// Plans the steps around a short downtime, after which the member restarts on another node
+    /// with its volumes. Excludes the member's own shutdown handling, and does not check that it is
+    /// safe to stop.
     pub maintenance: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Maintenance,
-    /// Plans the step that takes a member out of service before a restart, if its shutdown does not do that. A new pod serves again.
+    /// Plans the step that takes a member out of service before a restart, if its shutdown does not
+    /// do that. A new pod serves again.
     pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
-    /// Why the other members may lose data if a member whose node is down starts again with its volumes.
+    /// Why the other members may lose data if a member whose node is down starts again with its
+    /// volumes.
     pub risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     /// The state that every restart of a server loses, if it is not measured.
     pub note: Option<&'static str>,
-    /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `note` announces it.
+    /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `note`
+    /// announces it.
     pub(crate) shutdown: Option<&'static str>,
 }
 
@@ -30,15 +34,16 @@ impl Restart {
     };
 }
 
-/// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts its volumes. Empty if the other
-/// members only wait for it.
+/// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts
+/// its volumes. Empty if the other members only wait for it.
 #[derive(Clone, Debug, Default)]
 pub struct Maintenance {
     /// Reasons not to take the member down.
     pub objections: Vec<Objection>,
     /// Steps before it is taken down.
     pub before: Vec<Step>,
-    /// Checks that the member has rejoined. Its pod may become ready only after the steps in `after`.
+    /// Checks that the member has rejoined. Its pod may become ready only after the steps in
+    /// `after`.
     pub rejoined_when: Vec<Check>,
     /// Steps after it has rejoined.
     pub after: Vec<Step>,

@@ -5,47 +5,77 @@ use crate::model::{ContainerName, Probe, Script};
 /// Functions with which a script that changes something reports its result.
 const CHANGE_PRELUDE: &str = include_str!("result.sh");
 
-/// The same functions in a probe, whose result is its output. [`crate::model::Obstacle`] reads the last two.
+/// The same functions in a probe, whose result is its output. [`crate::model::Obstacle`] reads the
+/// last two.
 const PROBE_PRELUDE: &str = r#"failed() { printf '%s\n' "$*" >&2; exit 1; }
 again() { failed "$@"; }
 no_client() { printf '%s\n' "$*" >&2; exit 127; }
 no_credentials() { printf '%s\n' "$*" >&2; exit 77; }
 "#;
 
-/// With a read-only root file system, only this is writable. Old versions of bash need it for here-documents.
+/// With a read-only root file system, only this is writable. Old versions of bash need it for
+/// here-documents.
 const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
 /// Builds the command of a script that changes nothing.
 pub(crate) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(&[SET_TMPDIR, PROBE_PRELUDE, line_functions(script), script], args)
+    argv(
+        &[SET_TMPDIR, PROBE_PRELUDE, line_functions(script), script],
+        args,
+    )
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
 pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(&[SET_TMPDIR, CHANGE_PRELUDE, line_functions(script), script], args)
+    argv(
+        &[SET_TMPDIR, CHANGE_PRELUDE, line_functions(script), script],
+        args,
+    )
 }
 
-/// Builds the command of `exec`. The user's programs keep their `TMPDIR`: `/dev/shm` is small, and the server uses it.
+/// Builds the command of `exec`. The user's programs keep their `TMPDIR`: `/dev/shm` is small, and
+/// the server uses it.
 pub(crate) fn console_argv(script: &[&str], words: &[&str]) -> Vec<String> {
     argv(&[&[PROBE_PRELUDE], script].concat(), words)
 }
 
 /// The functions that filter lines, if a script calls one.
 fn line_functions(script: &str) -> &'static str {
-    if ["values_of ", "values_after ", "lines_like ", "escaped ", "shorten "].iter().any(|call| script.contains(call)) {
+    if [
+        "values_of ",
+        "values_after ",
+        "lines_like ",
+        "escaped ",
+        "shorten ",
+    ]
+    .iter()
+    .any(|call| script.contains(call))
+    {
         include_str!("lines.sh")
     } else {
         ""
     }
 }
 
-/// Joins the parts of a script without their comments, a third of the text: shells read it byte by byte.
+/// Joins the parts of a script without their comments, a third of the text: shells read it byte by
+/// byte.
 fn argv(parts: &[&str], args: &[&str]) -> Vec<String> {
-    let lines = parts.iter().flat_map(|part| part.lines()).filter(|line| !line.trim_start().starts_with('#'));
+    let lines = parts
+        .iter()
+        .flat_map(|part| part.lines())
+        .filter(|line| !line.trim_start().starts_with('#'));
     Script::argv(&lines.collect::<Vec<_>>().join("\n"), args)
 }
 
 /// Makes the probe of a script that is run without arguments.
-pub(crate) fn single_probe(id: &'static str, container: &ContainerName, script: &str) -> Vec<Probe> {
-    vec![Probe { id, container: container.clone(), argv: probe_argv(script, &[]) }]
+pub(crate) fn single_probe(
+    id: &'static str,
+    container: &ContainerName,
+    script: &str,
+) -> Vec<Probe> {
+    vec![Probe {
+        id,
+        container: container.clone(),
+        argv: probe_argv(script, &[]),
+    }]
 }

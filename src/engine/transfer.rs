@@ -1,4 +1,5 @@
-//! The move of the leader in a cluster that elects it. The cluster itself rules out a second leader and a loss of data.
+//! The move of the leader in a cluster that elects it. The cluster itself rules out a second leader
+//! and a loss of data.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,8 @@ use crate::model::{Objection, Verdict, Workload};
 use crate::plan::{Check, Effect, Step};
 
 /// Plans a transfer, or returns the reason against it.
-pub(crate) type PlanTransfer = fn(&ProbeAnswers<'_>, &TransferRequest<'_>) -> Result<Transfer, Objection>;
+pub(crate) type PlanTransfer =
+    fn(&ProbeAnswers<'_>, &TransferRequest<'_>) -> Result<Transfer, Objection>;
 
 /// What `promote` does for an engine without a [`Promoter`](super::Promoter), or for its peers.
 #[derive(Clone, Copy)]
@@ -31,16 +33,21 @@ impl LeaderTransfer {
     pub fn hint(self) -> Option<&'static str> {
         match self {
             Self::Manual(hint) => Some(hint),
-            Self::OfShards(_) => {
-                Some("the shards elect by themselves; `promote --to POD` makes one member the primary of its shards")
-            }
+            Self::OfShards(_) => Some(
+                "the shards elect by themselves; `promote --to POD` makes one member the primary \
+                 of its shards",
+            ),
             Self::Unknown | Self::ToCandidate(_) | Self::StepDown(_) => None,
         }
     }
 
     /// The function that plans it, if the plugin can do it.
     pub fn planner(self) -> Option<PlanTransfer> {
-        if let Self::ToCandidate(plan) | Self::StepDown(plan) = self { Some(plan) } else { None }
+        if let Self::ToCandidate(plan) | Self::StepDown(plan) = self {
+            Some(plan)
+        } else {
+            None
+        }
     }
 }
 
@@ -89,7 +96,12 @@ impl Leadership {
 impl Condition for Leadership {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let leaders: Vec<_> = answers.topology.leaders().collect();
-        let [leader] = leaders[..] else { return Verdict::not_yet("no single member is known to be elected") };
-        holds_if((leader.pod.as_str() == pod) == matches!(self, Self::Leads), || format!("{} is elected", leader.pod))
+        let [leader] = leaders[..] else {
+            return Verdict::not_yet("no single member is known to be elected");
+        };
+        holds_if(
+            (leader.pod.as_str() == pod) == matches!(self, Self::Leads),
+            || format!("{} is elected", leader.pod),
+        )
     }
 }

@@ -1,7 +1,8 @@
 //! ClickHouse: each server has its own tables; only replicated tables have copies on other servers.
 //!
-//! One probe per pod with `clickhouse-client`. It was never tested on a real server: the outputs in `tests/data/clickhouse/documented`
-//! were written from its documentation and source. Only the statements were run, on the embedded ClickHouse (chDB).
+//! One probe per pod with `clickhouse-client`. It was never tested on a real server: the outputs in
+//! `tests/data/clickhouse/documented` were written from its documentation and source. Only the
+//! statements were run, on the embedded ClickHouse (chDB).
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -17,9 +18,14 @@ use crate::phrase::{count, few};
 
 /// How a workload is recognised as ClickHouse.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("clickhouse")), ("clickhouse.altinity.com/chi", None)],
+    labels: &[
+        ("app.kubernetes.io/name", Some("clickhouse")),
+        ("clickhouse.altinity.com/chi", None),
+    ],
     images: &["clickhouse"],
-    sidecars: &["keeper", "operator", "exporter", "backup", "metrics", "client", "init", "log"],
+    sidecars: &[
+        "keeper", "operator", "exporter", "backup", "metrics", "client", "init", "log",
+    ],
     ports: &[[8123, 9000], [8123, 9009]],
     variables: &["CLICKHOUSE_DB", "CLICKHOUSE_USER", "CLICKHOUSE_ADMIN_USER"],
 };
@@ -58,9 +64,9 @@ echo '# end'
 );
 
 /// How to remove a server manually.
-const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA TABLE` on the other servers, so that they \
-                         fetch its data; drop its tables; once its pod is deleted, run \
-                         `SYSTEM DROP REPLICA 'NAME'` on a remaining server";
+const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA TABLE` on the \
+    other servers, so that they fetch its data; drop its tables; once its pod is deleted, run \
+    `SYSTEM DROP REPLICA 'NAME'` on a remaining server";
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -71,7 +77,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: |_, pods, outputs| read(pods, outputs),
     removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
     leader_transfer: LeaderTransfer::Manual(
-        "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",
+        "every replica accepts writes: redirect clients in the proxy or load balancer in front of \
+         it",
     ),
     resync: Resync::Never("tables that are not replicated would be lost"),
     role_probes: &[ID],
@@ -96,7 +103,8 @@ struct Table {
     absolute_delay: Value,
 }
 
-/// ClickHouse itself sends no queries to a replica that is behind by more seconds (`max_replica_delay_for_distributed_queries`).
+/// ClickHouse itself sends no queries to a replica that is behind by more seconds
+/// (`max_replica_delay_for_distributed_queries`).
 const MAX_DELAY: u64 = 300;
 
 impl Table {
@@ -111,10 +119,20 @@ impl Table {
 
     /// The table with its active replicas; `lagging` are the incomplete ones of all servers.
     fn part(&self, pod: &Pod, lagging: &[&Self]) -> Part {
-        let active = number(&self.active_replicas).and_then(|active| usize::try_from(active).ok()).unwrap_or(0);
-        let incomplete = lagging.iter().filter(|other| other.zookeeper_path == self.zookeeper_path).count();
+        let active = number(&self.active_replicas)
+            .and_then(|active| usize::try_from(active).ok())
+            .unwrap_or(0);
+        let incomplete = lagging
+            .iter()
+            .filter(|other| other.zookeeper_path == self.zookeeper_path)
+            .count();
         let others = active.saturating_sub(incomplete + usize::from(!self.is_lagging()));
-        Part::data("table", self.path(), Needs::Copy, PartCopy::counted(pod.name(), others, active))
+        Part::data(
+            "table",
+            self.path(),
+            Needs::Copy,
+            PartCopy::counted(pod.name(), others, active),
+        )
     }
 
     /// Whether the replica still fetches the data from others.
@@ -128,13 +146,22 @@ fn number(value: &Value) -> Option<u64> {
 }
 
 fn parse_tables(sections: &Sections<'_>) -> Result<Vec<Table>, String> {
-    let lines = sections.text("replicas")?.lines().filter(|line| !line.trim().is_empty());
-    let table = |line| serde_json::from_str(line).map_err(|error| one_line(&format!("unexpected output: {error}")));
+    let lines = sections
+        .text("replicas")?
+        .lines()
+        .filter(|line| !line.trim().is_empty());
+    let table = |line| {
+        serde_json::from_str(line).map_err(|error| one_line(&format!("unexpected output: {error}")))
+    };
     lines.map(table).collect()
 }
 
 fn count_local_tables(sections: &Sections<'_>) -> Result<usize, String> {
-    sections.text("local")?.trim().parse().map_err(|_| "unexpected output".to_owned())
+    sections
+        .text("local")?
+        .trim()
+        .parse()
+        .map_err(|_| "unexpected output".to_owned())
 }
 
 /// The state of one server.
@@ -156,25 +183,45 @@ impl Server {
             version: one_line(version),
             tables: parse_tables(&sections),
             local_tables: count_local_tables(&sections),
-            connections: sections.text("connections").ok().and_then(|text| text.trim().parse().ok()),
+            connections: sections
+                .text("connections")
+                .ok()
+                .and_then(|text| text.trim().parse().ok()),
         })
     }
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = probed::parse(pods, outputs, Server::read);
-    let all_tables = probed_pods.servers().flat_map(|server| server.tables.iter().flatten());
+    let all_tables = probed_pods
+        .servers()
+        .flat_map(|server| server.tables.iter().flatten());
     let lagging: Vec<&Table> = all_tables.filter(|table| table.is_lagging()).collect();
     peers::topology(&probed_pods, |probed| {
-        let Server { version, tables, local_tables, connections } = probed.answer()?;
-        let is_empty = tables.as_ref().and_then(|tables| Ok(local_tables.as_ref()? + tables.len() == 0));
+        let Server {
+            version,
+            tables,
+            local_tables,
+            connections,
+        } = probed.answer()?;
+        let is_empty = tables
+            .as_ref()
+            .and_then(|tables| Ok(local_tables.as_ref()? + tables.len() == 0));
         let writable = tables.iter().flatten().filter(|table| table.is_writable());
         Ok(Peer {
-            share: tables.as_ref().ok().map(|tables| count(tables.len(), "replicated table")),
+            share: tables
+                .as_ref()
+                .ok()
+                .map(|tables| count(tables.len(), "replicated table")),
             // The connection of the probe is not counted.
-            connections: Known::or_unknown(connections.map(|all| all.saturating_sub(1)), "not counted"),
+            connections: Known::or_unknown(
+                connections.map(|all| all.saturating_sub(1)),
+                "not counted",
+            ),
             version: Known::Value(version.clone()),
-            parts: writable.map(|table| table.part(probed.pod, &lagging)).collect(),
+            parts: writable
+                .map(|table| table.part(probed.pod, &lagging))
+                .collect(),
             is_removed: is_empty.map_or_else(Known::unknown, Known::Value),
             objections: objections(tables, local_tables),
             ..Peer::named(probed.name().to_owned())
@@ -183,12 +230,24 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// Objects to tables that are not replicated, or whose other replicas are unknown.
-fn objections(tables: &Result<Vec<Table>, String>, local: &Result<usize, String>) -> Vec<Objection> {
+fn objections(
+    tables: &Result<Vec<Table>, String>,
+    local: &Result<usize, String>,
+) -> Vec<Objection> {
     let mut found = Vec::new();
     match tables {
         Ok(tables) => {
-            let names: Vec<String> = tables.iter().filter(|table| !table.is_writable()).map(Table::path).collect();
-            let why = || format!("{} read-only on this server: other replicas are unknown", few(&names));
+            let names: Vec<String> = tables
+                .iter()
+                .filter(|table| !table.is_writable())
+                .map(Table::path)
+                .collect();
+            let why = || {
+                format!(
+                    "{} read-only on this server: other replicas are unknown",
+                    few(&names)
+                )
+            };
             found.extend((!names.is_empty()).then(|| Rule::Health.transient(why())));
         }
         Err(why) => found.push(Rule::LastCopy.unknown(format!("replicas are unknown ({why})"))),
@@ -196,9 +255,10 @@ fn objections(tables: &Result<Vec<Table>, String>, local: &Result<usize, String>
     match local {
         Ok(0) => {}
         &Ok(number_local) => {
-            found.push(
-                Rule::LastCopy.transient(format!("{} on this server", count(number_local, "unreplicated table"))),
-            );
+            found.push(Rule::LastCopy.transient(format!(
+                "{} on this server",
+                count(number_local, "unreplicated table")
+            )));
         }
         Err(why) => {
             let why = format!("it is unknown which tables exist only here ({why})");
@@ -211,7 +271,9 @@ fn objections(tables: &Result<Vec<Table>, String>, local: &Result<usize, String>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engines::tests::{blockers_of, pod, probe_stdout, removal_refusals, role_names, scene};
+    use crate::engines::tests::{
+        blockers_of, pod, probe_stdout, removal_refusals, role_names, scene,
+    };
 
     fn answer(replicas: &str, local: &str) -> [ProbeOutput; 1] {
         let replicas = scene("clickhouse", &[("replicas", replicas)]);
@@ -220,18 +282,39 @@ mod tests {
     }
 
     fn blockers_for(replicas: &str, local: &str) -> Vec<String> {
-        blockers_of(&crate::engines::tests::read(&ENGINE, &[pod("chi-0")], &answer(replicas, local)), "chi-0")
+        blockers_of(
+            &crate::engines::tests::read(&ENGINE, &[pod("chi-0")], &answer(replicas, local)),
+            "chi-0",
+        )
     }
 
     #[test]
     fn a_server_is_safe_to_stop_if_its_tables_have_other_replicas() {
-        let topology =
-            crate::engines::tests::read(&ENGINE, &[pod("chi-0")], &answer("documented/system-replicas-healthy", "0"));
-        assert_eq!((role_names(&topology), topology.version), (vec!["peer"], Known::Value("24.8.4.13".to_owned())));
-        assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(3));
+        let topology = crate::engines::tests::read(
+            &ENGINE,
+            &[pod("chi-0")],
+            &answer("documented/system-replicas-healthy", "0"),
+        );
+        assert_eq!(
+            (role_names(&topology), topology.version),
+            (vec!["peer"], Known::Value("24.8.4.13".to_owned()))
+        );
+        assert_eq!(
+            topology.members[0]
+                .sessions
+                .value()
+                .map(|sessions| sessions.total()),
+            Some(3)
+        );
         assert_eq!(topology.objections, []);
-        assert_eq!(blockers_for("documented/system-replicas-healthy-quoted", "0"), [] as [&str; 0]);
-        assert_eq!(blockers_for("documented/system-replicas-one-down", "0"), [] as [&str; 0]);
+        assert_eq!(
+            blockers_for("documented/system-replicas-healthy-quoted", "0"),
+            [] as [&str; 0]
+        );
+        assert_eq!(
+            blockers_for("documented/system-replicas-one-down", "0"),
+            [] as [&str; 0]
+        );
     }
 
     #[test]
@@ -240,8 +323,12 @@ mod tests {
             blockers_for("documented/system-replicas-healthy", "2"),
             ["lastCopy: 2 unreplicated tables on this server"]
         );
-        let readonly = "health: metrics.events read-only on this server: other replicas are unknown";
-        assert_eq!(blockers_for("chdb-26.11.1/system-replicas-readonly", "0"), [readonly]);
+        let readonly =
+            "health: metrics.events read-only on this server: other replicas are unknown";
+        assert_eq!(
+            blockers_for("chdb-26.11.1/system-replicas-readonly", "0"),
+            [readonly]
+        );
         assert_eq!(
             blockers_for("documented/system-replicas-healthy", "?"),
             ["lastCopy? it is unknown which tables exist only here (unexpected output)"]
@@ -251,8 +338,16 @@ mod tests {
     #[test]
     fn a_server_with_tables_is_not_removed() {
         let refusals = |local| {
-            removal_refusals(&ENGINE, &[pod("chi-0")], &answer("documented/system-replicas-healthy", local), "chi-0")
+            removal_refusals(
+                &ENGINE,
+                &[pod("chi-0")],
+                &answer("documented/system-replicas-healthy", local),
+                "chi-0",
+            )
         };
-        assert_eq!(refusals("1"), ["stillMember: chi-0 still has data or a vote"]);
+        assert_eq!(
+            refusals("1"),
+            ["stillMember: chi-0 still has data or a vote"]
+        );
     }
 }

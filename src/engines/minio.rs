@@ -1,20 +1,37 @@
 //! MinIO: objects are distributed over the drives of all servers in a pool, whose size is fixed.
 //!
-//! One probe per pod, without credentials: each server reports whether the cluster has a write quorum, now and without this server.
-//! `tests/data/minio` was recorded from a pool of four servers.
+//! One probe per pod, without credentials: each server reports whether the cluster has a write
+//! quorum, now and without this server. `tests/data/minio` was recorded from a pool of four
+//! servers.
 
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
-use crate::engine::{AdditionMethod, Engine, Joining, LeaderTransfer, RemovalMethod, Resync, probed};
+use crate::engine::{
+    AdditionMethod, Engine, Joining, LeaderTransfer, RemovalMethod, Resync, probed,
+};
 use crate::model::{Known, Objection, Pod, ProbeOutput, Rule, Topology};
 
 /// How a workload is recognised as MinIO.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("minio")), ("v1.min.io/tenant", None)],
+    labels: &[
+        ("app.kubernetes.io/name", Some("minio")),
+        ("v1.min.io/tenant", None),
+    ],
     images: &["minio"],
-    sidecars: &["operator", "console", "exporter", "client", "sidecar", "kes", "init", "mc", "bucket", "provisioning"],
+    sidecars: &[
+        "operator",
+        "console",
+        "exporter",
+        "client",
+        "sidecar",
+        "kes",
+        "init",
+        "mc",
+        "bucket",
+        "provisioning",
+    ],
     ports: &[[9000, 9001]],
     variables: &["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD", "MINIO_VOLUMES"],
 };
@@ -47,10 +64,12 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
     removal: RemovalMethod::Manual(
-        "a pool cannot shrink; only a whole one can be removed, if there is another: `mc admin decommission start ALIAS POOL`",
+        "a pool cannot shrink; only a whole one can be removed, if there is another: `mc admin \
+         decommission start ALIAS POOL`",
     ),
     leader_transfer: LeaderTransfer::Manual(
-        "every server accepts all requests: redirect clients in the proxy or load balancer in front of it",
+        "every server accepts all requests: redirect clients in the proxy or load balancer in \
+         front of it",
     ),
     resync: Resync::Never("healing an empty MinIO server has not been tested"),
     role_probes: &[ID],
@@ -64,25 +83,39 @@ pub(super) const ENGINE: Engine = Engine {
 };
 
 fn fixed_pool() -> Objection {
-    let objection = Rule::Unsupported.permanent("a server pool of MinIO cannot grow").limit("its size is fixed");
+    let objection = Rule::Unsupported
+        .permanent("a server pool of MinIO cannot grow")
+        .limit("its size is fixed");
     objection.hint("add another server pool instead")
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = probed::parse(pods, outputs, |outputs, pod| Sections::read(outputs, pod, ID));
+    let probed_pods = probed::parse(pods, outputs, |outputs, pod| {
+        Sections::read(outputs, pod, ID)
+    });
     peers::topology(&probed_pods, |probed| {
         let sections = probed.answer()?;
         let code = |section| sections.text(section).map(str::trim);
         let serves = match (code("live")?, code("cluster")?) {
             ("200", "200") => true,
             ("200", "503") => false,
-            (live, cluster) => return Err(format!("unexpected health status: HTTP {live} and {cluster}")),
+            (live, cluster) => {
+                return Err(format!(
+                    "unexpected health status: HTTP {live} and {cluster}"
+                ));
+            }
         };
-        let version = sections.text("version").ok().and_then(|text| text.split_whitespace().nth(2));
+        let version = sections
+            .text("version")
+            .ok()
+            .and_then(|text| text.split_whitespace().nth(2));
         Ok(Peer {
             serves,
             shown_as: (!serves).then(|| "no write quorum".to_owned()),
-            version: Known::or_unknown(version.map(crate::engine::answer::one_line), "not reported"),
+            version: Known::or_unknown(
+                version.map(crate::engine::answer::one_line),
+                "not reported",
+            ),
             objections: objections(code("maintenance")),
             ..Peer::named(probed.name().to_owned())
         })
@@ -94,8 +127,12 @@ fn objections(code: Result<&str, String>) -> Vec<Objection> {
     let why = match code {
         Ok("200") => return Vec::new(),
         Ok("412" | "503") => Known::Value("some objects would lose their quorum".to_owned()),
-        Ok(other) => Known::unknown(format!("it is unknown whether a quorum would remain (HTTP {other})")),
-        Err(why) => Known::unknown(format!("it is unknown whether a quorum would remain ({why})")),
+        Ok(other) => Known::unknown(format!(
+            "it is unknown whether a quorum would remain (HTTP {other})"
+        )),
+        Err(why) => Known::unknown(format!(
+            "it is unknown whether a quorum would remain ({why})"
+        )),
     };
     vec![Rule::Quorum.for_now(why)]
 }
@@ -108,7 +145,11 @@ mod tests {
     };
 
     fn answer(scene: &str) -> [ProbeOutput; 1] {
-        [probe_stdout("minio-0", "minio", &recorded(&format!("minio/2025-01-20/{scene}.txt")))]
+        [probe_stdout(
+            "minio-0",
+            "minio",
+            &recorded(&format!("minio/2025-01-20/{scene}.txt")),
+        )]
     }
 
     fn read(outputs: &[ProbeOutput]) -> Topology {
@@ -118,8 +159,14 @@ mod tests {
     #[test]
     fn a_server_reports_whether_it_is_safe_to_stop() {
         let healthy = read(&answer("healthy"));
-        assert_eq!(healthy.version, Known::Value("RELEASE.2025-01-20T14-49-07Z".to_owned()));
-        assert_eq!((role_names(&healthy), blockers_of(&healthy, "minio-0")), (vec!["peer"], vec![]));
+        assert_eq!(
+            healthy.version,
+            Known::Value("RELEASE.2025-01-20T14-49-07Z".to_owned())
+        );
+        assert_eq!(
+            (role_names(&healthy), blockers_of(&healthy, "minio-0")),
+            (vec!["peer"], vec![])
+        );
         let needed = blockers_of(&read(&answer("one-down")), "minio-0");
         assert_eq!(needed, ["quorum: some objects would lose their quorum"]);
         assert_eq!(role_names(&read(&answer("quorum-lost"))), ["detached"]);
@@ -128,17 +175,30 @@ mod tests {
     #[test]
     fn a_missing_or_unexpected_status_counts_as_unknown() {
         // For some seconds, the health check waits for a server that hangs.
-        assert_eq!(read(&answer("one-unresponsive")).members[0].role, Known::unknown("no response for cluster"));
+        assert_eq!(
+            read(&answer("one-unresponsive")).members[0].role,
+            Known::unknown("no response for cluster")
+        );
         let changed = |from, to| read(&replace_in_outputs(&answer("healthy"), from, to));
         let blockers = blockers_of(&changed("maintenance\n200", "maintenance\n500"), "minio-0");
-        assert_eq!(blockers, ["quorum? it is unknown whether a quorum would remain (HTTP 500)"]);
+        assert_eq!(
+            blockers,
+            ["quorum? it is unknown whether a quorum would remain (HTTP 500)"]
+        );
         let unexpected = Known::unknown("unexpected health status: HTTP 200 and 403");
-        assert_eq!(changed("cluster\n200", "cluster\n403").members[0].role, unexpected);
+        assert_eq!(
+            changed("cluster\n200", "cluster\n403").members[0].role,
+            unexpected
+        );
     }
 
     #[test]
     fn a_server_cannot_be_removed() {
-        let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("healthy"), "minio-0");
-        assert_eq!(objections, ["stillMember: minio-0 still has data or a vote"]);
+        let objections =
+            removal_refusals(&ENGINE, &[pod("minio-0")], &answer("healthy"), "minio-0");
+        assert_eq!(
+            objections,
+            ["stillMember: minio-0 still has data or a vote"]
+        );
     }
 }

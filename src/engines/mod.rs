@@ -1,6 +1,7 @@
 //! The database engines, and everything that needs the list of them.
 //!
-//! Everything about an engine is in its module, which fills in an [`Engine`]. A new one also needs an entry in [`ENGINES`].
+//! Everything about an engine is in its module, which fills in an [`Engine`]. A new one also needs
+//! an entry in [`ENGINES`].
 
 mod cassandra;
 mod citus;
@@ -73,19 +74,41 @@ pub fn by_name(name: &str) -> Option<&'static Engine> {
     ENGINES.iter().copied().find(|engine| engine.name == name)
 }
 
-/// Determines the engine of a workload: the one that the user names, then the annotation, then the first that recognises it.
+/// Determines the engine of a workload: the one that the user names, then the annotation, then the
+/// first that recognises it.
 ///
 /// # Panics
 /// Never: `generic` accepts every workload.
 pub fn recognise(workload: &Workload, requested: Option<&str>) -> (&'static Engine, Recognised) {
-    let annotated = workload.meta.annotations.get(ENGINE_ANNOTATION).map(String::as_str);
-    let named = [(requested, "--engine"), (annotated, "annotation kubectl-stateful.io/engine")];
-    let explicit = named.into_iter().find_map(|(name, by)| Some((by_name(name?)?, Evidence::Other(by))));
+    let annotated = workload
+        .meta
+        .annotations
+        .get(ENGINE_ANNOTATION)
+        .map(String::as_str);
+    let named = [
+        (requested, "--engine"),
+        (annotated, "annotation kubectl-stateful.io/engine"),
+    ];
+    let explicit = named
+        .into_iter()
+        .find_map(|(name, by)| Some((by_name(name?)?, Evidence::Other(by))));
     let (engine, by) = explicit
-        .or_else(|| ENGINES.iter().find_map(|engine| Some((*engine, engine.recognise(workload)?))))
+        .or_else(|| {
+            ENGINES
+                .iter()
+                .find_map(|engine| Some((*engine, engine.recognise(workload)?)))
+        })
         .expect("generic accepts every workload");
     let (name, title) = (engine.name.to_owned(), engine.title.to_owned());
-    (engine, Recognised { engine: name, title, by: by.to_string(), is_by_ports: matches!(by, Evidence::Ports(_)) })
+    (
+        engine,
+        Recognised {
+            engine: name,
+            title,
+            by: by.to_string(),
+            is_by_ports: matches!(by, Evidence::Ports(_)),
+        },
+    )
 }
 
 /// Whether the members can be queried. Otherwise only labels are read.
@@ -93,10 +116,23 @@ pub fn needs_probes(workload: &Workload, recognised: &Recognised) -> bool {
     !is_generic(&recognised.engine) || generic::hooks::declares_probes(workload)
 }
 
-/// Determines the container for probes: the one that the user names, then the annotation, then the engine's choice.
-pub fn container(engine: &Engine, workload: &Workload, pod: &Pod, requested: Option<&str>) -> Option<ContainerName> {
-    let annotated = workload.meta.annotations.get(CONTAINER_ANNOTATION).map(String::as_str);
-    requested.or(annotated).map(ContainerName::from).or_else(|| engine.container(pod))
+/// Determines the container for probes: the one that the user names, then the annotation, then the
+/// engine's choice.
+pub fn container(
+    engine: &Engine,
+    workload: &Workload,
+    pod: &Pod,
+    requested: Option<&str>,
+) -> Option<ContainerName> {
+    let annotated = workload
+        .meta
+        .annotations
+        .get(CONTAINER_ANNOTATION)
+        .map(String::as_str);
+    requested
+        .or(annotated)
+        .map(ContainerName::from)
+        .or_else(|| engine.container(pod))
 }
 
 /// See [`Engine::is_generic`].
@@ -105,13 +141,25 @@ pub fn is_generic(name: &str) -> bool {
 }
 
 /// Like [`Engine::read`], with objections if the pods also run the voters of another engine.
-pub fn read(engine: &Engine, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let is_other =
-        |other: &&&Engine| !other.quorum_ports.is_empty() && other.name != engine.name && !engine.is_generic();
-    ENGINES.iter().filter(is_other).fold(engine.read(workload, pods, outputs), |topology, other| {
-        let why = format!("the pod also runs {}, whose quorum is checked with that value of --engine", other.name);
-        with_other_server(topology, workload, other.quorum_ports, &why)
-    })
+pub fn read(
+    engine: &Engine,
+    workload: &Workload,
+    pods: &[&Pod],
+    outputs: &[&ProbeOutput],
+) -> Topology {
+    let is_other = |other: &&&Engine| {
+        !other.quorum_ports.is_empty() && other.name != engine.name && !engine.is_generic()
+    };
+    ENGINES
+        .iter()
+        .filter(is_other)
+        .fold(engine.read(workload, pods, outputs), |topology, other| {
+            let why = format!(
+                "the pod also runs {}, whose quorum is checked with that value of --engine",
+                other.name
+            );
+            with_other_server(topology, workload, other.quorum_ports, &why)
+        })
 }
 
 /// An operation is found by its name alone: some engines use those of another one.
@@ -120,7 +168,9 @@ fn operations() -> impl Iterator<Item = &'static Operations> {
 }
 
 fn definition(operation: &Operation) -> Option<&'static Definition> {
-    operations().flat_map(|all| all.definitions).find(|definition| definition.name == operation.name)
+    operations()
+        .flat_map(|all| all.definitions)
+        .find(|definition| definition.name == operation.name)
 }
 
 /// Builds the command of an operation. That of a hook is empty: see [`hook_argv`].
@@ -128,13 +178,16 @@ fn definition(operation: &Operation) -> Option<&'static Definition> {
 /// # Errors
 /// If the operation does not exist, or an argument does not have the type of its parameter.
 pub fn argv(operation: &Operation) -> Result<Vec<String>, String> {
-    let definition = definition(operation).ok_or_else(|| format!("there is no operation {:?}", operation.name))?;
+    let definition = definition(operation)
+        .ok_or_else(|| format!("there is no operation {:?}", operation.name))?;
     definition.argv(&operation.arguments)
 }
 
 /// The addresses to which an operation makes a member connect.
 pub fn hosts(operation: &Operation) -> impl Iterator<Item = &str> {
-    definition(operation).into_iter().flat_map(|definition| definition.hosts(&operation.arguments))
+    definition(operation)
+        .into_iter()
+        .flat_map(|definition| definition.hosts(&operation.arguments))
 }
 
 /// Whether an operation may read the output of another one.
@@ -144,14 +197,21 @@ pub fn is_pipe(from: &Operation, into: &Operation) -> bool {
         .any(|(sender, receiver)| sender.name == from.name && receiver.name == into.name)
 }
 
-/// The text in its log with which the helper pod of an operation is done, if that does not end by itself.
+/// The text in its log with which the helper pod of an operation is done, if that does not end by
+/// itself.
 pub fn awaited_log(operation: &Operation) -> Option<&'static str> {
-    operations().flat_map(|all| all.servers).find(|(server, _)| server.name == operation.name).map(|(_, text)| *text)
+    operations()
+        .flat_map(|all| all.servers)
+        .find(|(server, _)| server.name == operation.name)
+        .map(|(_, text)| *text)
 }
 
-/// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor data.
+/// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor
+/// data.
 pub fn is_cleanup(operation: &Operation) -> bool {
-    operations().flat_map(|all| all.cleanups).any(|cleanup| cleanup.name == operation.name)
+    operations()
+        .flat_map(|all| all.cleanups)
+        .any(|cleanup| cleanup.name == operation.name)
 }
 
 /// Returns the lookup that must precede an operation, if any.

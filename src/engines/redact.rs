@@ -1,7 +1,8 @@
 //! Reduces the output of probes to what a snapshot may contain.
 //!
-//! Servers print their command lines, settings and failed statements. Instead of a list for each engine, the reader decides: a field is
-//! emptied unless its result depends on it. So a snapshot has what `status` shows, and no more.
+//! Servers print their command lines, settings and failed statements. Instead of a list for each
+//! engine, the reader decides: a field is emptied unless its result depends on it. So a snapshot
+//! has what `status` shows, and no more.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -34,15 +35,20 @@ const KNOWN_ERRORS: &[&str] = &[
 /// How often the output may be parsed. After that, the remaining fields are emptied without a test.
 const MAX_ATTEMPTS: usize = 2000;
 
-/// Removes everything from the output of a database's probes on which the result of `read` does not depend.
+/// Removes everything from the output of a database's probes on which the result of `read` does not
+/// depend.
 pub fn redact<T: PartialEq>(
     mut outputs: Vec<ProbeOutput>,
     mut read: impl FnMut(Vec<ProbeOutput>) -> T,
 ) -> Vec<ProbeOutput> {
     outputs.iter_mut().for_each(remove_error_texts);
     let complete = read(outputs.clone());
-    let keys: BTreeSet<String> =
-        outputs.iter_mut().filter_map(stdout).flat_map(|text| fields(text)).map(|(key, _)| key).collect();
+    let keys: BTreeSet<String> = outputs
+        .iter_mut()
+        .filter_map(stdout)
+        .flat_map(|text| fields(text))
+        .map(|(key, _)| key)
+        .collect();
     let keys = Vec::from_iter(keys);
     // Most fields are not read, so large groups are tried first.
     let (mut groups, mut emptied) = (vec![&keys[..]], BTreeSet::new());
@@ -60,16 +66,38 @@ pub fn redact<T: PartialEq>(
 }
 
 fn stdout(output: &mut ProbeOutput) -> Option<&mut String> {
-    if let Answer::Ended { stdout, .. } = &mut output.answer { Some(stdout) } else { None }
+    if let Answer::Ended { stdout, .. } = &mut output.answer {
+        Some(stdout)
+    } else {
+        None
+    }
 }
 
 /// Removes the free text that `status` would show.
 fn remove_error_texts(output: &mut ProbeOutput) {
-    let Answer::Ended { exit_code, stdout, stderr } = &mut output.answer else { return };
+    let Answer::Ended {
+        exit_code,
+        stdout,
+        stderr,
+    } = &mut output.answer
+    else {
+        return;
+    };
     let lower = stderr.to_lowercase();
-    let known: Vec<&str> = KNOWN_ERRORS.iter().copied().filter(|error| lower.contains(error)).collect();
-    *stderr = if *exit_code == 0 { String::new() } else { [&known[..], &[REMOVED]].concat().join(" ") };
-    if let Some(kept) = ENGINES.iter().find_map(|engine| (engine.without_free_text)(&output.id, stdout)) {
+    let known: Vec<&str> = KNOWN_ERRORS
+        .iter()
+        .copied()
+        .filter(|error| lower.contains(error))
+        .collect();
+    *stderr = if *exit_code == 0 {
+        String::new()
+    } else {
+        [&known[..], &[REMOVED]].concat().join(" ")
+    };
+    if let Some(kept) = ENGINES
+        .iter()
+        .find_map(|engine| (engine.without_free_text)(&output.id, stdout))
+    {
         *stdout = kept;
     }
 }
@@ -78,7 +106,10 @@ fn without(outputs: &[ProbeOutput], keys: &BTreeSet<&String>) -> Vec<ProbeOutput
     let mut outputs = outputs.to_vec();
     for text in outputs.iter_mut().filter_map(stdout) {
         let (mut kept, mut from) = (String::new(), 0);
-        for (_, value) in fields(text).into_iter().filter(|(key, _)| keys.contains(key)) {
+        for (_, value) in fields(text)
+            .into_iter()
+            .filter(|(key, _)| keys.contains(key))
+        {
             kept.push_str(&text[from..value.start]);
             from = value.end;
         }
@@ -87,15 +118,17 @@ fn without(outputs: &[ProbeOutput], keys: &BTreeSet<&String>) -> Vec<ProbeOutput
     outputs
 }
 
-/// Splits an output into values, each with a key that it shares with the same field of other rows and members.
+/// Splits an output into values, each with a key that it shares with the same field of other rows
+/// and members.
 fn fields(text: &str) -> Vec<(String, Range<usize>)> {
     let (mut found, mut start, mut json_key) = (Vec::new(), 0, "");
     for line in text.split_inclusive('\n') {
         let line_start = start;
         start += line.len();
         let line = line.trim_end_matches(['\r', '\n']);
-        let mut add =
-            |key: String, value: Range<usize>| found.push((key, line_start + value.start..line_start + value.end));
+        let mut add = |key: String, value: Range<usize>| {
+            found.push((key, line_start + value.start..line_start + value.end))
+        };
         if line.contains("\":") || line.trim_start().starts_with('"') {
             for string in json_strings(line) {
                 if line[string.end + 1..].trim_start().starts_with(':') {

@@ -1,7 +1,8 @@
 //! Vault and OpenBao with integrated storage.
 //!
-//! One probe per pod, with the token that its container has, if any. The status needs no token, the list of peers does. The recordings in
-//! `tests/data/vault` are from OpenBao 2.6; those of Vault were written from its documentation.
+//! One probe per pod, with the token that its container has, if any. The status needs no token, the
+//! list of peers does. The recordings in `tests/data/vault` are from OpenBao 2.6; those of Vault
+//! were written from its documentation.
 
 use serde::Deserialize;
 
@@ -12,23 +13,30 @@ use crate::engine::operation::operations;
 use crate::engine::probed::{self, ProbedPod, ProbedPods};
 use crate::engine::script::{change_argv, single_probe};
 use crate::engine::sections::Sections;
-use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
+use crate::engine::voting_group::{
+    MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host,
+};
 use crate::engine::{
-    AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, MemberServer, ProbeAnswers, RemovalMethod, Restart,
-    Resync, Transfer, TransferRequest,
+    AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, MemberServer, ProbeAnswers,
+    RemovalMethod, Restart, Resync, Transfer, TransferRequest,
 };
 use crate::model::{
-    Call, Code, Command, Finding, Known, Objection, Pod, PodName, ProbeOutput, Role, Rule, Severity, Topology, Workload,
+    Call, Code, Command, Finding, Known, Objection, Pod, PodName, ProbeOutput, Role, Rule,
+    Severity, Topology, Workload,
 };
 use crate::phrase::{command, kubectl};
 use crate::plan::{Effect, Step, Timeout, Undo};
 
 /// How a workload is recognised as Vault.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("vault")), ("app.kubernetes.io/name", Some("openbao"))],
+    labels: &[
+        ("app.kubernetes.io/name", Some("vault")),
+        ("app.kubernetes.io/name", Some("openbao")),
+    ],
     images: &["vault", "openbao"],
     sidecars: &[
-        "k8s", "agent", "injector", "csi", "operator", "secrets", "exporter", "unsealer", "ui", "init", "backup",
+        "k8s", "agent", "injector", "csi", "operator", "secrets", "exporter", "unsealer", "ui",
+        "init", "backup",
     ],
     ports: &[[8200, 8201]],
     variables: &["VAULT_K8S_POD_NAME", "BAO_K8S_POD_NAME"],
@@ -37,7 +45,8 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 /// Name of the engine and ID of the probe.
 const ID: &str = "vault";
 
-/// Defines `$server`, the program of this container, and `state`, whose exit code would be 2 if the server is sealed.
+/// Defines `$server`, the program of this container, and `state`, whose exit code would be 2 if the
+/// server is sealed.
 const CLIENT: &str = r#"
 server=vault
 if command -v bao >/dev/null 2>&1; then server=bao; fi
@@ -65,7 +74,8 @@ ok
 
 operations! {
     REMOVE_PEER = "vault.remove-peer" (Text)
-        => |args| change_argv(&[CLIENT, "attempt \"$server\" operator raft remove-peer \"$1\"\nok"].concat(), args);
+        => |args| change_argv(&[CLIENT, "attempt \"$server\" operator raft remove-peer \"$1\"\n\
+            ok"].concat(), args);
     STEP_DOWN = "vault.step-down" () => |args| change_argv(&[CLIENT, STEP_DOWN_SCRIPT].concat(), args);
 }
 
@@ -84,7 +94,10 @@ pub(super) const ENGINE: Engine = Engine {
         stale_volume_reason: Some("a removed peer can rejoin only with an empty volume"),
     }),
     leader_transfer: LeaderTransfer::StepDown(transfer),
-    restart: Restart { drain, ..Restart::PLAIN },
+    restart: Restart {
+        drain,
+        ..Restart::PLAIN
+    },
     is_verified: true,
     resync: Resync::Never("a server with an empty volume must be joined and unsealed manually"),
     role_probes: &[ID],
@@ -102,7 +115,8 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "active",
     follower: "standby",
     learner: "non-voter",
-    unlisted_hint: "it was removed, and can rejoin only with an empty volume: scale down, then run `kubectl stateful scale-up --delete-pvcs`",
+    unlisted_hint: "it was removed, and can rejoin only with an empty volume: scale down, then run \
+                    `kubectl stateful scale-up --delete-pvcs`",
 };
 
 /// The status of a server.
@@ -124,7 +138,10 @@ impl Status {
     fn role(&self) -> RaftRole {
         match self {
             Self { sealed: true, .. } => RaftRole::NoLeader,
-            Self { is_self: true, .. } | Self { ha_enabled: false, .. } => RaftRole::Leader,
+            Self { is_self: true, .. }
+            | Self {
+                ha_enabled: false, ..
+            } => RaftRole::Leader,
             Self { leader_address, .. } if leader_address.is_empty() => RaftRole::NoLeader,
             _ => RaftRole::Follower,
         }
@@ -168,32 +185,70 @@ impl Answer {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
         let status: Status = sections.json("status")?;
-        let program = if sections.text("program").is_ok_and(|name| name.trim() == "bao") { "bao" } else { "vault" };
+        let program = if sections
+            .text("program")
+            .is_ok_and(|name| name.trim() == "bao")
+        {
+            "bao"
+        } else {
+            "vault"
+        };
         let external_storage = !matches!(status.storage_type.as_str(), "raft" | "");
         let peers = if external_storage {
-            Err(format!("data is stored in {}", one_line(&status.storage_type)))
+            Err(format!(
+                "data is stored in {}",
+                one_line(&status.storage_type)
+            ))
         } else if sections.text("peers").is_err() {
-            Err(format!("listing peers needs a token: run `{}` in a pod", command("{} login", &[&program])))
+            Err(format!(
+                "listing peers needs a token: run `{}` in a pod",
+                command("{} login", &[&program])
+            ))
         } else {
             sections.json("peers")
         };
-        let can_step_down =
-            sections.text("capabilities").is_ok_and(|list| list.contains("root") || list.contains("sudo"));
-        Ok(Self { program, status, peers, can_step_down })
+        let can_step_down = sections
+            .text("capabilities")
+            .is_ok_and(|list| list.contains("root") || list.contains("sudo"));
+        Ok(Self {
+            program,
+            status,
+            peers,
+            can_step_down,
+        })
     }
 }
 
 /// The step-down of the active server; `None` for another one, or without a token for that.
 fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Effect> {
-    answers.parse(Answer::read).answer_of(&server.pod.name).ok().filter(|answer| answer.can_step_down)?;
-    Some(server.command(format!("make {} step down (operator step-down)", server.pod.name), STEP_DOWN.with(&[])))
+    answers
+        .parse(Answer::read)
+        .answer_of(&server.pod.name)
+        .ok()
+        .filter(|answer| answer.can_step_down)?;
+    Some(server.command(
+        format!("make {} step down (operator step-down)", server.pod.name),
+        STEP_DOWN.with(&[]),
+    ))
 }
 
-fn transfer(answers: &ProbeAnswers<'_>, request: &TransferRequest<'_>) -> Result<Transfer, Objection> {
+fn transfer(
+    answers: &ProbeAnswers<'_>,
+    request: &TransferRequest<'_>,
+) -> Result<Transfer, Objection> {
     let effect = step_down(answers, &request.leader).ok_or_else(|| {
-        let (pod, program) =
-            (&request.leader.pod.name, answers.parse(Answer::read).servers().next().map_or("vault", |one| one.program));
-        let login = kubectl("exec -it -n {} {} -- {} login", &[&request.workload.meta.namespace, pod, &program]);
+        let (pod, program) = (
+            &request.leader.pod.name,
+            answers
+                .parse(Answer::read)
+                .servers()
+                .next()
+                .map_or("vault", |one| one.program),
+        );
+        let login = kubectl(
+            "exec -it -n {} {} -- {} login",
+            &[&request.workload.meta.namespace, pod, &program],
+        );
         Rule::NotQueried
             .permanent(format!("{pod} has no token with sudo on sys/step-down"))
             .hint(format!("log in there: `{login}`"))
@@ -206,10 +261,17 @@ fn transfer(answers: &ProbeAnswers<'_>, request: &TransferRequest<'_>) -> Result
     })
 }
 
-/// After a stop signal alone, the election sometimes takes half a minute. Without a token, or a standby, that has to do.
+/// After a stop signal alone, the election sometimes takes half a minute. Without a token, or a
+/// standby, that has to do.
 fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
-    answers.topology.members.iter().find(|member| member.role == Known::Value(Role::Peer) && !member.is_leader)?;
-    let undo = Undo::NotNeeded { why: "clients follow the active server".to_owned() };
+    answers
+        .topology
+        .members
+        .iter()
+        .find(|member| member.role == Known::Value(Role::Peer) && !member.is_leader)?;
+    let undo = Undo::NotNeeded {
+        why: "clients follow the active server".to_owned(),
+    };
     Some(Step::observed(
         step_down(answers, server)?,
         Leadership::IsLed.check(&server.pod.name),
@@ -220,20 +282,33 @@ fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = probed::parse(pods, outputs, Answer::read);
-    let version = probed_pods.version(|one| &one.status.version).map(|version| one_line(&version));
+    let version = probed_pods
+        .version(|one| &one.status.version)
+        .map(|version| one_line(&version));
     let mut topology = voting_group(&probed_pods).topology(workload, version);
-    topology.title = probed_pods.servers().any(|one| one.program == "bao").then(|| "OpenBao".to_owned());
-    for (member, ProbedPod { server: answer, .. }) in topology.members.iter_mut().zip(&probed_pods) {
+    topology.title = probed_pods
+        .servers()
+        .any(|one| one.program == "bao")
+        .then(|| "OpenBao".to_owned());
+    for (member, ProbedPod { server: answer, .. }) in topology.members.iter_mut().zip(&probed_pods)
+    {
         member.system_id = answer
             .as_ref()
             .ok()
             .and_then(|answer| answer.status.cluster_id.as_deref())
             .filter(|id| !id.is_empty())
             .map(one_line);
-        if let Ok(Answer { program, status: Status { sealed: true, .. }, .. }) = answer {
+        if let Ok(Answer {
+            program,
+            status: Status { sealed: true, .. },
+            ..
+        }) = answer
+        {
             member.shown_as = Some("sealed".to_owned());
             let finding = sealed_finding(workload, &member.pod, program);
-            topology.findings.retain(|one| one.subject != finding.subject);
+            topology
+                .findings
+                .retain(|one| one.subject != finding.subject);
             topology.findings.push(finding);
         }
     }
@@ -243,7 +318,10 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 /// A server that must be unsealed, as after every start without auto-unseal.
 fn sealed_finding(workload: &Workload, pod: &PodName, program: &str) -> Finding {
     let target = command("-it -n {} {}", &[&workload.meta.namespace, pod]);
-    let unseal = Call::Exec { target, program: command("{} operator unseal", &[&program]) };
+    let unseal = Call::Exec {
+        target,
+        program: command("{} operator unseal", &[&program]),
+    };
     Finding::new(Severity::Warning, Code::MemberNotServing, pod, "is sealed")
         .why("it serves no requests and does not count for the quorum until it is unsealed")
         .next(Command::from(unseal))
@@ -255,9 +333,22 @@ fn voting_group<'a>(probed_pods: &ProbedPods<'a, Answer>) -> VotingGroup<'a> {
         id: None,
         role: probed.answer().map(|answer| answer.status.role()),
     };
-    let mut lists = probed_pods.iter().map(|probed| probed.answer()?.peers.as_ref().map_err(Clone::clone));
-    let probe_error = lists.clone().find_map(Result::err).unwrap_or_else(|| "no pods".to_owned());
-    let listed = lists.find_map(Result::ok).map(|peers| peers.data.config.servers.iter().map(voting_member).collect());
+    let mut lists = probed_pods
+        .iter()
+        .map(|probed| probed.answer()?.peers.as_ref().map_err(Clone::clone));
+    let probe_error = lists
+        .clone()
+        .find_map(Result::err)
+        .unwrap_or_else(|| "no pods".to_owned());
+    let listed = lists.find_map(Result::ok).map(|peers| {
+        peers
+            .data
+            .config
+            .servers
+            .iter()
+            .map(voting_member)
+            .collect()
+    });
     VotingGroup {
         reports: probed_pods.iter().map(report).collect(),
         members: Known::or_unknown(listed, &probe_error),
@@ -279,8 +370,8 @@ fn voting_member(peer: &ListedPeer) -> VotingMember {
 mod tests {
     use super::*;
     use crate::engines::tests::{
-        blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal, replace_in_outputs,
-        role_names, scene, shown_states, without_pod,
+        blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal,
+        replace_in_outputs, role_names, scene, shown_states, without_pod,
     };
     use crate::model::{ObjectionKind, Verdict};
     use crate::plan::{Check, Effect};
@@ -295,18 +386,38 @@ mod tests {
             let own = format!("status-{state}");
             let sections = [("status", own.as_str()), ("peers", "peers-healthy")];
             // A sealed server lists no peers.
-            scene("vault/documented", &sections[..if state == "sealed" { 1 } else { 2 }])
+            scene(
+                "vault/documented",
+                &sections[..if state == "sealed" { 1 } else { 2 }],
+            )
         };
-        state.iter().zip(pods()).map(|(state, pod)| probe_stdout(&pod.meta.name, "vault", &text(state))).collect()
+        state
+            .iter()
+            .zip(pods())
+            .map(|(state, pod)| probe_stdout(&pod.meta.name, "vault", &text(state)))
+            .collect()
     }
 
     #[test]
     fn servers_are_active_and_standby() {
-        let topology = read(&ENGINE, &pods(), &answers(&["active", "standby", "standby"]));
+        let topology = read(
+            &ENGINE,
+            &pods(),
+            &answers(&["active", "standby", "standby"]),
+        );
         assert_eq!(topology.version, Known::Value("1.19.2".to_owned()));
-        assert_eq!(topology.cluster.as_deref(), Some("3 of 3 voters up, active vault-0"));
-        assert_eq!((role_names(&topology), shown_states(&topology)[1]), (vec!["peer"; 3], Some("standby")));
-        assert_eq!((findings_of(&topology), &topology.objections), (vec![], &vec![]));
+        assert_eq!(
+            topology.cluster.as_deref(),
+            Some("3 of 3 voters up, active vault-0")
+        );
+        assert_eq!(
+            (role_names(&topology), shown_states(&topology)[1]),
+            (vec!["peer"; 3], Some("standby"))
+        );
+        assert_eq!(
+            (findings_of(&topology), &topology.objections),
+            (vec![], &vec![])
+        );
     }
 
     #[test]
@@ -315,7 +426,10 @@ mod tests {
         let output_of = |state: &str, pod: &Pod| {
             // A sealed server lists no peers.
             let known = if state == "status-sealed" { 1 } else { 2 };
-            let text = scene("vault/openbao-2.6", &[("status", state), ("peers", "peers-healthy")][..known]);
+            let text = scene(
+                "vault/openbao-2.6",
+                &[("status", state), ("peers", "peers-healthy")][..known],
+            );
             probe_stdout(&pod.meta.name, "vault", &format!("# program\nbao\n{text}"))
         };
         let outputs: Vec<_> = ["status-active", "status-standby", "status-sealed"]
@@ -324,11 +438,22 @@ mod tests {
             .map(|(state, pod)| output_of(state, pod))
             .collect();
         let topology = read(&ENGINE, &pods, &outputs);
-        assert_eq!((topology.title.as_deref(), without_pod(&topology)), (Some("OpenBao"), Some(vec!["openbao-3"])));
-        assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
-        let unseal = topology.findings.iter().find_map(|finding| Some(finding.next.as_ref()?.to_string()));
+        assert_eq!(
+            (topology.title.as_deref(), without_pod(&topology)),
+            (Some("OpenBao"), Some(vec!["openbao-3"]))
+        );
+        assert_eq!(
+            shown_states(&topology),
+            [Some("active"), Some("standby"), Some("sealed")]
+        );
+        let unseal = topology
+            .findings
+            .iter()
+            .find_map(|finding| Some(finding.next.as_ref()?.to_string()));
         assert!(
-            unseal.as_ref().is_some_and(|command| command.ends_with(" openbao-2 -- bao operator unseal")),
+            unseal
+                .as_ref()
+                .is_some_and(|command| command.ends_with(" openbao-2 -- bao operator unseal")),
             "{unseal:?}"
         );
     }
@@ -336,8 +461,15 @@ mod tests {
     #[test]
     fn with_a_sealed_server_no_other_is_safe_to_stop() {
         let topology = read(&ENGINE, &pods(), &answers(&["active", "standby", "sealed"]));
-        assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
-        assert!(findings_of(&topology).contains(&(Severity::Warning, Code::MemberNotServing, "pod/vault-2 is sealed")));
+        assert_eq!(
+            shown_states(&topology),
+            [Some("active"), Some("standby"), Some("sealed")]
+        );
+        assert!(findings_of(&topology).contains(&(
+            Severity::Warning,
+            Code::MemberNotServing,
+            "pod/vault-2 is sealed"
+        )));
         let why = "quorum: 1 of 3 voters would remain; a quorum needs 2";
         assert_eq!(blockers_of(&topology, "vault-1"), [why]);
     }
@@ -345,37 +477,80 @@ mod tests {
     #[test]
     fn voters_are_unknown_without_a_token_or_with_other_storage() {
         let outputs = answers(&["active", "standby", "standby"]);
-        let unknown = |outputs: &[ProbeOutput]| blockers_of(&read(&ENGINE, &pods(), outputs), "vault-1");
+        let unknown =
+            |outputs: &[ProbeOutput]| blockers_of(&read(&ENGINE, &pods(), outputs), "vault-1");
         let refused = replace_in_outputs(&outputs, "# peers", "# nothing");
         let token = "listing peers needs a token: run `vault login` in a pod";
-        assert_eq!(unknown(&refused), [format!("quorum? its vote is unknown ({token})")]);
-        let external_storage =
-            replace_in_outputs(&outputs, "\"storage_type\": \"raft\"", "\"storage_type\": \"consul\"");
-        assert_eq!(unknown(&external_storage), ["quorum? its vote is unknown (data is stored in consul)"]);
+        assert_eq!(
+            unknown(&refused),
+            [format!("quorum? its vote is unknown ({token})")]
+        );
+        let external_storage = replace_in_outputs(
+            &outputs,
+            "\"storage_type\": \"raft\"",
+            "\"storage_type\": \"consul\"",
+        );
+        assert_eq!(
+            unknown(&external_storage),
+            ["quorum? its vote is unknown (data is stored in consul)"]
+        );
     }
 
     #[test]
     fn a_peer_is_removed_after_its_pod_is_deleted() {
         let outputs = answers(&["active", "standby", "standby"]);
-        let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
-        let too_small = "tolerance: 2 members would remain (at least 3 members must remain to survive the loss of one)";
-        assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
-        let Effect::Command { pod, operation, .. } = &plan.after[0].effect else { panic!("a command") };
+        let plan = removal(
+            &ENGINE,
+            &pods(),
+            &outputs,
+            "vault-2",
+            &["vault-0", "vault-1"],
+        );
+        let too_small = "tolerance: 2 members would remain (at least 3 members must remain to \
+                         survive the loss of one)";
+        assert_eq!(
+            (objection_texts(&plan), plan.before.len()),
+            (vec![too_small.to_owned()], 0)
+        );
+        let Effect::Command { pod, operation, .. } = &plan.after[0].effect else {
+            panic!("a command")
+        };
         let argv = crate::engines::argv(operation).unwrap();
-        assert_eq!((pod.name.as_str(), argv[4..].join(" ")), ("vault-0", "vault-2".to_owned()));
-        let Check::Engine(left) = &plan.after[0].ensures[0] else { panic!("a check") };
+        assert_eq!(
+            (pod.name.as_str(), argv[4..].join(" ")),
+            ("vault-0", "vault-2".to_owned())
+        );
+        let Check::Engine(left) = &plan.after[0].ensures[0] else {
+            panic!("a check")
+        };
         assert!(judge(&ENGINE, &pods(), &outputs, left).is(ObjectionKind::Transient));
-        let without = replace_in_outputs(&outputs, "\"node_id\": \"vault-2\"", "\"node_id\": \"vault-3\"");
+        let without = replace_in_outputs(
+            &outputs,
+            "\"node_id\": \"vault-2\"",
+            "\"node_id\": \"vault-3\"",
+        );
         assert_eq!(judge(&ENGINE, &pods()[..2], &without, left), Verdict::Holds);
     }
 
     #[test]
     fn a_server_that_matches_no_listed_peer_is_not_removed() {
-        let outputs = replace_in_outputs(&answers(&["active", "standby", "standby"]), "vault-2", "strong-room");
-        let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
+        let outputs = replace_in_outputs(
+            &answers(&["active", "standby", "standby"]),
+            "vault-2",
+            "strong-room",
+        );
+        let plan = removal(
+            &ENGINE,
+            &pods(),
+            &outputs,
+            "vault-2",
+            &["vault-0", "vault-1"],
+        );
         let objections = objection_texts(&plan);
         assert!(
-            objections.iter().any(|why| why.starts_with("quorumKept: the vote of vault-2 is unknown")),
+            objections
+                .iter()
+                .any(|why| why.starts_with("quorumKept: the vote of vault-2 is unknown")),
             "{objections:?}"
         );
     }

@@ -1,6 +1,7 @@
 //! Whether the pods that a run has evicted have stopped in time.
 //!
-//! The kubelet reports a kill only for the moment before it removes the pod, so the duration counts, too.
+//! The kubelet reports a kill only for the moment before it removes the pod, so the duration
+//! counts, too.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::plan::ObjectRef;
 /// The exit code after SIGKILL.
 const KILLED: i32 = 137;
 
-/// A pod takes up to this long to disappear after its containers have stopped, so shorter grace periods tell nothing.
+/// A pod takes up to this long to disappear after its containers have stopped, so shorter grace
+/// periods tell nothing.
 const REMOVAL: Duration = Duration::from_secs(5);
 
 /// A pod that was evicted.
@@ -28,19 +30,32 @@ pub(super) struct Eviction {
 
 impl Eviction {
     pub(super) fn begin(pod: ObjectRef, grace: Duration) -> Self {
-        Self { pod, since: Stopwatch::start(), grace, seen_running: Duration::ZERO, has_stopped: false, killed: None }
+        Self {
+            pod,
+            since: Stopwatch::start(),
+            grace,
+            seen_running: Duration::ZERO,
+            has_stopped: false,
+            killed: None,
+        }
     }
 
     /// Notes the state of the pod in a snapshot that has the pods.
     pub(super) fn observe(&mut self, snapshot: &Snapshot) {
-        let Known::Value(Some(Pod { container_states, .. })) = snapshot.pod(&self.pod.uid) else { return };
+        let Known::Value(Some(Pod {
+            container_states, ..
+        })) = snapshot.pod(&self.pod.uid)
+        else {
+            return;
+        };
         let containers = || container_states.iter().filter(|container| !container.init);
         self.has_stopped = containers().all(|container| matches!(container.now, Phase::Ended(_)));
         if !self.has_stopped {
             self.seen_running = self.since.elapsed();
         }
-        let killed =
-            containers().find(|container| matches!(&container.now, Phase::Ended(end) if end.exit_code == KILLED));
+        let killed = containers().find(
+            |container| matches!(&container.now, Phase::Ended(end) if end.exit_code == KILLED),
+        );
         self.killed = killed.map(|container| container.name.to_string());
     }
 
@@ -52,15 +67,16 @@ impl Eviction {
     /// The warning, if a container was killed.
     pub(super) fn kill(&self) -> Option<String> {
         let (pod, seconds) = (&self.pod.name, self.grace.as_secs());
-        let ran_to_the_end = self.grace > REMOVAL && self.seen_running + Duration::from_secs(2) >= self.grace;
+        let ran_to_the_end =
+            self.grace > REMOVAL && self.seen_running + Duration::from_secs(2) >= self.grace;
         let what = match &self.killed {
             Some(container) => format!("container {container} of {pod} was killed"),
             None if ran_to_the_end && !self.has_stopped => format!("{pod} was probably killed"),
             None => return None,
         };
         Some(format!(
-            "{what}: it did not stop within its grace period of {seconds} s, so the server may have needed a crash recovery; \
-             check that it gets the stop signal, and has enough time"
+            "{what}: it did not stop within its grace period of {seconds} s, so the server may \
+             have needed a crash recovery; check that it gets the stop signal, and has enough time"
         ))
     }
 }

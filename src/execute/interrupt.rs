@@ -40,7 +40,8 @@ impl Interrupt {
     /// Handles signals (Ctrl-C, on Unix also SIGTERM and SIGHUP), and returns at the second one.
     ///
     /// # Errors
-    /// If signals cannot be handled. The run must not start then, because it could not be interrupted.
+    /// If signals cannot be handled. The run must not start then, because it could not be
+    /// interrupted.
     pub async fn listen(&self, on_first_signal: impl Fn()) -> std::io::Result<()> {
         let mut signals = Signals::new()?;
         signals.next().await;
@@ -58,7 +59,11 @@ struct Signals([tokio::signal::unix::Signal; 3]);
 impl Signals {
     fn new() -> std::io::Result<Self> {
         use tokio::signal::unix::{SignalKind, signal};
-        Ok(Self([signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?]))
+        Ok(Self([
+            signal(SignalKind::interrupt())?,
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::hangup())?,
+        ]))
     }
 
     async fn next(&mut self) {

@@ -12,17 +12,20 @@ use tokio::time::Instant;
 use super::effects::fence::Fence;
 use super::effects::helper::{self, HelperState};
 use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
-use super::effects::{StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots};
+use super::effects::{
+    StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots,
+};
 use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{
-    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot, UNREADABLE,
+    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot,
+    UNREADABLE,
 };
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan, Process,
-    Relocation, RequiredReads, Stage, Timeout,
+    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan,
+    Process, Relocation, RequiredReads, Stage, Timeout,
 };
 use crate::{engines, planner};
 
@@ -67,15 +70,22 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// A warning for each evicted pod that did not stop cleanly, and what helper pods have measured.
+    /// A warning for each evicted pod that did not stop cleanly, and what helper pods have
+    /// measured.
     pub fn warnings(&self) -> Vec<String> {
-        self.evictions.borrow().iter().filter_map(Eviction::kill).chain(self.reports.take()).collect()
+        self.evictions
+            .borrow()
+            .iter()
+            .filter_map(Eviction::kill)
+            .chain(self.reports.take())
+            .collect()
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
         ReadRequest {
             scope: Scope::One(self.plan.workload.namespace.clone()),
-            // A complete read finds the other StatefulSets itself, and fails if a named one was deleted.
+            // A complete read finds the other StatefulSets itself, and fails if a named one was
+            // deleted.
             names: self
                 .plan
                 .statefulsets()
@@ -84,7 +94,11 @@ impl<'a> LiveCluster<'a> {
                 .collect(),
             labels: None,
             node: None,
-            probe: Probing::Repeatedly(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
+            probe: Probing::Repeatedly(
+                self.plan
+                    .probe_timeout
+                    .map_or(PROBE_TIMEOUT, Timeout::duration),
+            ),
             usage: reads.usage,
             attachments: reads.attachments,
             container: self.plan.container.clone(),
@@ -98,7 +112,9 @@ impl<'a> LiveCluster<'a> {
         if !reads.everything {
             return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
         }
-        let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
+        let mut collected =
+            collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ())
+                .await?;
         collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
         if reads.data_loss
             && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
@@ -112,34 +128,84 @@ impl<'a> LiveCluster<'a> {
     ///
     /// # Errors
     /// If it was refused, or if it is unknown whether it was applied.
-    pub async fn send_with_mode(&self, effect: &Effect, mode: RequestMode) -> Result<(), SendError> {
-        let (cluster, workload, namespace) = (self.cluster, &self.plan.workload, &self.plan.workload.namespace);
-        let fence = |volumes| Fence { cluster, namespace, volumes };
+    pub async fn send_with_mode(
+        &self,
+        effect: &Effect,
+        mode: RequestMode,
+    ) -> Result<(), SendError> {
+        let (cluster, workload, namespace) = (
+            self.cluster,
+            &self.plan.workload,
+            &self.plan.workload.namespace,
+        );
+        let fence = |volumes| Fence {
+            cluster,
+            namespace,
+            volumes,
+        };
         match effect {
-            Effect::SetReplicas { from, to } => Ok(statefulset::scale(cluster, workload, (*from, *to), mode).await?),
+            Effect::SetReplicas { from, to } => {
+                Ok(statefulset::scale(cluster, workload, (*from, *to), mode).await?)
+            }
             Effect::DeleteClaim { claim } => {
-                let claims = cluster.namespaced::<core::PersistentVolumeClaim>(namespace).with_mode(mode);
+                let claims = cluster
+                    .namespaced::<core::PersistentVolumeClaim>(namespace)
+                    .with_mode(mode);
                 Ok(claims.delete(&claim.name, claim.uid.as_str()).await?)
             }
-            Effect::SetServiceSelector { service, key, from, to } => {
-                Ok(routing::set_selector(cluster, namespace, service, key, (from, to), mode).await?)
+            Effect::SetServiceSelector {
+                service,
+                key,
+                from,
+                to,
+            } => Ok(
+                routing::set_selector(cluster, namespace, service, key, (from, to), mode).await?,
+            ),
+            Effect::ReplaceEndpoint { list, from, to, .. } => {
+                self.replace_endpoint(list, (from, to), mode).await
             }
-            Effect::ReplaceEndpoint { list, from, to, .. } => self.replace_endpoint(list, (from, to), mode).await,
-            Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
-            Effect::Annotate { key, value } => Ok(statefulset::annotate(cluster, workload, (key, value), mode).await?),
-            Effect::HoldRollout { set, held } => Ok(rollout::hold(cluster, set, *held, mode).await?),
-            Effect::SetTemplate { set, from, to } => Ok(rollout::set_template(cluster, set, (from, to), mode).await?),
-            Effect::Cordon { node, cordoned } => Ok(nodes::cordon(cluster, node, *cordoned, mode).await?),
-            Effect::Fence { volumes, fenced: true, .. } => require_done(fence(volumes).raise(mode).await?),
-            Effect::OutOfService { node, tainted, member } => {
-                Ok(nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode).await?)
+            Effect::Label { pod, key, from, to } => {
+                self.label(pod, key, (from.as_deref(), to.as_deref()), mode)
+                    .await
             }
-            Effect::DeletePod { pod, grace_seconds } => self.delete_pod(pod, *grace_seconds, mode).await,
+            Effect::Annotate { key, value } => {
+                Ok(statefulset::annotate(cluster, workload, (key, value), mode).await?)
+            }
+            Effect::HoldRollout { set, held } => {
+                Ok(rollout::hold(cluster, set, *held, mode).await?)
+            }
+            Effect::SetTemplate { set, from, to } => {
+                Ok(rollout::set_template(cluster, set, (from, to), mode).await?)
+            }
+            Effect::Cordon { node, cordoned } => {
+                Ok(nodes::cordon(cluster, node, *cordoned, mode).await?)
+            }
+            Effect::Fence {
+                volumes,
+                fenced: true,
+                ..
+            } => require_done(fence(volumes).raise(mode).await?),
+            Effect::OutOfService {
+                node,
+                tainted,
+                member,
+            } => Ok(
+                nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode)
+                    .await?,
+            ),
+            Effect::DeletePod { pod, grace_seconds } => {
+                self.delete_pod(pod, *grace_seconds, mode).await
+            }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
-            Effect::DeleteVolume { volume, orphaned } => Ok(migrate::delete_volume(cluster, volume, *orphaned).await?),
+            Effect::DeleteVolume { volume, orphaned } => {
+                Ok(migrate::delete_volume(cluster, volume, *orphaned).await?)
+            }
             Effect::Evict { pod } => self.evict(pod, mode).await,
-            Effect::Resize(effect) => require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?),
-            // The server cannot validate commands without running them, nor helper pods before their member is down.
+            Effect::Resize(effect) => {
+                require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?)
+            }
+            // The server cannot validate commands without running them, nor helper pods before
+            // their member is down.
             Effect::Command { .. }
             | Effect::Poll { .. }
             | Effect::Pipe { .. }
@@ -157,49 +223,116 @@ impl<'a> LiveCluster<'a> {
                 Ok(())
             }
             Effect::Wait { .. } => Ok(()),
-            Effect::SnapshotClaims { claims } => {
-                require_done(volume_snapshots::create(cluster, namespace, &self.plan.id, claims).await?)
+            Effect::SnapshotClaims { claims } => require_done(
+                volume_snapshots::create(cluster, namespace, &self.plan.id, claims).await?,
+            ),
+            Effect::Relocate { stage, relocation } => {
+                Box::pin(self.run_relocation_stage(*stage, relocation)).await
             }
-            Effect::Relocate { stage, relocation } => Box::pin(self.run_relocation_stage(*stage, relocation)).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
-            Effect::DeleteHelperPod { helper, member, fenced } => self.delete_helper_pod(helper, member, fenced).await,
+            Effect::DeleteHelperPod {
+                helper,
+                member,
+                fenced,
+            } => self.delete_helper_pod(helper, member, fenced).await,
             Effect::Fence { volumes, .. } => require_done(fence(volumes).lift().await?),
-            Effect::Rebind(rebinding) => require_done(Box::pin(fence(&[]).rebind(rebinding)).await?),
-            Effect::Pipe { from, into, description: _ } => {
+            Effect::Rebind(rebinding) => {
+                require_done(Box::pin(fence(&[]).rebind(rebinding)).await?)
+            }
+            Effect::Pipe {
+                from,
+                into,
+                description: _,
+            } => {
                 self.ensure_same_member(&into.pod).await?;
-                self.pipe(from, &self.command(&into.pod.name, &into.container, &into.operation).await?).await
+                self.pipe(
+                    from,
+                    &self
+                        .command(&into.pod.name, &into.container, &into.operation)
+                        .await?,
+                )
+                .await
             }
-            Effect::PipeToNewPod { from, member, container, description: _, operation } => {
+            Effect::PipeToNewPod {
+                from,
+                member,
+                container,
+                description: _,
+                operation,
+            } => {
                 statefulset::member_uid(cluster, self.plan, member.as_str()).await?;
-                self.pipe(from, &self.command(member.as_str(), container, operation).await?).await
+                self.pipe(
+                    from,
+                    &self.command(member.as_str(), container, operation).await?,
+                )
+                .await
             }
-            Effect::Coordinate { waiter, trigger, description: _ } => {
-                Box::pin(self.coordinate(waiter, trigger, &[])).await.map_err(|(_, why)| why)
-            }
-            Effect::Poolers { commands, description: _ } => self.run_in_poolers(commands).await,
-            Effect::Command { pod, container, description: _, operation } => {
-                self.run(pod, container, operation).await.map(|_| ())
-            }
-            Effect::Poll { pod, container, description: _, operation } => self.poll(pod, container, operation).await,
+            Effect::Coordinate {
+                waiter,
+                trigger,
+                description: _,
+            } => Box::pin(self.coordinate(waiter, trigger, &[]))
+                .await
+                .map_err(|(_, why)| why),
+            Effect::Poolers {
+                commands,
+                description: _,
+            } => self.run_in_poolers(commands).await,
+            Effect::Command {
+                pod,
+                container,
+                description: _,
+                operation,
+            } => self.run(pod, container, operation).await.map(|_| ()),
+            Effect::Poll {
+                pod,
+                container,
+                description: _,
+                operation,
+            } => self.poll(pod, container, operation).await,
         }
     }
 
     /// A deletion is forced only while the kubelet cannot confirm it.
-    async fn delete_pod(&self, pod: &ObjectRef, mut grace_seconds: u32, mode: RequestMode) -> Result<(), SendError> {
+    async fn delete_pod(
+        &self,
+        pod: &ObjectRef,
+        mut grace_seconds: u32,
+        mode: RequestMode,
+    ) -> Result<(), SendError> {
         statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
-        let pods = self.cluster.namespaced::<core::Pod>(&self.plan.workload.namespace).with_mode(mode);
+        let pods = self
+            .cluster
+            .namespaced::<core::Pod>(&self.plan.workload.namespace)
+            .with_mode(mode);
         if grace_seconds == 0 {
             // The out-of-service taint may have removed it.
-            let Some(found) = pods.find_same(&pod.name, &pod.uid).await? else { return Ok(()) };
+            let Some(found) = pods.find_same(&pod.name, &pod.uid).await? else {
+                return Ok(());
+            };
             if let Some(node) = found.node()
-                && self.cluster.cluster_scoped::<core::Node>().find(node).await?.is_some_and(|node| node.is_ready())
+                && self
+                    .cluster
+                    .cluster_scoped::<core::Node>()
+                    .find(node)
+                    .await?
+                    .is_some_and(|node| node.is_ready())
             {
                 grace_seconds = 1;
             }
         }
-        pods.delete_with(&pod.name, pod.uid.as_str(), json!({"gracePeriodSeconds": grace_seconds})).await?;
-        if mode == RequestMode::Apply && self.plan.goal.new_primary().is_some() && grace_seconds > 1 {
-            self.evictions.borrow_mut().push(Eviction::begin(pod.clone(), Duration::from_secs(grace_seconds.into())));
+        pods.delete_with(
+            &pod.name,
+            pod.uid.as_str(),
+            json!({"gracePeriodSeconds": grace_seconds}),
+        )
+        .await?;
+        if mode == RequestMode::Apply && self.plan.goal.new_primary().is_some() && grace_seconds > 1
+        {
+            self.evictions.borrow_mut().push(Eviction::begin(
+                pod.clone(),
+                Duration::from_secs(grace_seconds.into()),
+            ));
         }
         Ok(())
     }
@@ -214,11 +347,16 @@ impl<'a> LiveCluster<'a> {
         let new = self.recreated_pod(pod).await?;
         // A new pod has only the labels of its template.
         let (pod_ref, from) = match &new {
-            Some(new) => (ObjectRef::of(&new.meta), new.meta.labels.get(key).map(String::as_str)),
+            Some(new) => (
+                ObjectRef::of(&new.meta),
+                new.meta.labels.get(key).map(String::as_str),
+            ),
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        routing::set_label(self.cluster, namespace, &pod_ref, key, (from, to), mode).await.map_err(SendError::from)
+        routing::set_label(self.cluster, namespace, &pod_ref, key, (from, to), mode)
+            .await
+            .map_err(SendError::from)
     }
 
     async fn replace_endpoint(
@@ -227,44 +365,104 @@ impl<'a> LiveCluster<'a> {
         (from, to): (&EndpointTarget, &EndpointTarget),
         mode: RequestMode,
     ) -> Result<(), SendError> {
-        let (current_from, to) = (self.current_endpoint(from).await.ok(), self.current_endpoint(to).await?);
+        let (current_from, to) = (
+            self.current_endpoint(from).await.ok(),
+            self.current_endpoint(to).await?,
+        );
         let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
-        Ok(routing::replace_endpoint(self.cluster, &self.plan.workload.namespace, list, (&from, &to), mode).await?)
+        Ok(routing::replace_endpoint(
+            self.cluster,
+            &self.plan.workload.namespace,
+            list,
+            (&from, &to),
+            mode,
+        )
+        .await?)
     }
 
     /// A recreated pod has another address.
-    async fn current_endpoint(&self, planned: &EndpointTarget) -> Result<EndpointTarget, SendError> {
-        let Some(pod) = self.recreated_pod(&planned.pod).await? else { return Ok(planned.clone()) };
-        EndpointTarget::of(&pod).ok_or_else(|| SendError::RetryLater(format!("{} has no address yet", pod.meta.name)))
+    async fn current_endpoint(
+        &self,
+        planned: &EndpointTarget,
+    ) -> Result<EndpointTarget, SendError> {
+        let Some(pod) = self.recreated_pod(&planned.pod).await? else {
+            return Ok(planned.clone());
+        };
+        EndpointTarget::of(&pod)
+            .ok_or_else(|| SendError::RetryLater(format!("{} has no address yet", pod.meta.name)))
     }
 
     async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
-        let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
+        let pod = self
+            .recreated_pod(pod)
+            .await?
+            .map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
         // Only a shutdown command needs the pods.
-        let pods = engines::by_name(&self.plan.engine).is_some_and(|engine| engine.shutdown_command().is_some());
-        let snapshot = Box::pin(self.observe(RequiredReads { pods, ..RequiredReads::default() })).await?;
-        if !self.cluster.evict(&self.plan.workload.namespace, &pod.name, pod.uid.as_str(), mode).await? {
-            return Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned()));
+        let pods = engines::by_name(&self.plan.engine)
+            .is_some_and(|engine| engine.shutdown_command().is_some());
+        let snapshot = Box::pin(self.observe(RequiredReads {
+            pods,
+            ..RequiredReads::default()
+        }))
+        .await?;
+        if !self
+            .cluster
+            .evict(
+                &self.plan.workload.namespace,
+                &pod.name,
+                pod.uid.as_str(),
+                mode,
+            )
+            .await?
+        {
+            return Err(SendError::RetryLater(
+                "a PDB does not allow the eviction now".to_owned(),
+            ));
         }
         if mode == RequestMode::Apply
-            && let Some(set) = snapshot.workloads.iter().find(|set| set.ordinal_of(&pod.name).is_some())
+            && let Some(set) = snapshot
+                .workloads
+                .iter()
+                .find(|set| set.ordinal_of(&pod.name).is_some())
         {
-            self.evictions.borrow_mut().push(Eviction::begin(pod, Duration::from_secs(set.grace_seconds().into())));
+            self.evictions.borrow_mut().push(Eviction::begin(
+                pod,
+                Duration::from_secs(set.grace_seconds().into()),
+            ));
             self.shut_down_evicted(&snapshot).await;
         }
         Ok(())
     }
 
-    /// Makes the servers of evicted pods stop cleanly. It is repeated while they run, because a preStop hook may delay their stop signal.
-    /// The command ends with its container, so its result tells nothing: [`Self::kills`] does.
+    /// Makes the servers of evicted pods stop cleanly. It is repeated while they run, because a
+    /// preStop hook may delay their stop signal. The command ends with its container, so its result
+    /// tells nothing: [`Self::kills`] does.
     async fn shut_down_evicted(&self, snapshot: &Snapshot) {
-        let Some(engine) = engines::by_name(&self.plan.engine) else { return };
-        let is_stopping = |pod: &Pod| self.evictions.borrow().iter().any(|eviction| eviction.is_stopping(pod));
+        let Some(engine) = engines::by_name(&self.plan.engine) else {
+            return;
+        };
+        let is_stopping = |pod: &Pod| {
+            self.evictions
+                .borrow()
+                .iter()
+                .any(|eviction| eviction.is_stopping(pod))
+        };
         for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
             let container = engines::container(engine, set, pod, self.plan.container.as_deref());
             if let Some((container, argv)) = container.zip(engine.shutdown_command()) {
-                let shutdown = Probe { id: "shutdown", container, argv };
-                self.cluster.exec(&pod.meta.namespace, &pod.name(), &shutdown, SHUTDOWN_TIMEOUT).await;
+                let shutdown = Probe {
+                    id: "shutdown",
+                    container,
+                    argv,
+                };
+                self.cluster
+                    .exec(
+                        &pod.meta.namespace,
+                        &pod.name(),
+                        &shutdown,
+                        SHUTDOWN_TIMEOUT,
+                    )
+                    .await;
             }
         }
     }
@@ -276,7 +474,13 @@ impl<'a> LiveCluster<'a> {
         operation: &'c Operation,
     ) -> Result<Command<'c>, SendError> {
         let (namespace, argv) = (&self.plan.workload.namespace, self.argv(operation).await?);
-        Ok(Command { namespace, pod: pod.into(), container, name: &operation.name, argv })
+        Ok(Command {
+            namespace,
+            pod: pod.into(),
+            container,
+            name: &operation.name,
+            argv,
+        })
     }
 
     async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
@@ -284,8 +488,12 @@ impl<'a> LiveCluster<'a> {
             return engines::argv(operation).map_err(SendError::Refused);
         }
         let snapshot = Box::pin(self.observe(RequiredReads::default())).await?;
-        let workload = snapshot.workloads.iter().find(|set| set.meta.uid == self.plan.workload.uid);
-        let workload = workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".to_owned()))?;
+        let workload = snapshot
+            .workloads
+            .iter()
+            .find(|set| set.meta.uid == self.plan.workload.uid);
+        let workload =
+            workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".to_owned()))?;
         engines::hook_argv(operation, workload).map_err(SendError::Refused)
     }
 
@@ -302,19 +510,43 @@ impl<'a> LiveCluster<'a> {
     }
 
     async fn run_in_poolers(&self, commands: &[Process]) -> Result<(), SendError> {
-        join_all(commands.iter().map(|command| self.run_in_pooler(command))).await.into_iter().collect()
+        join_all(commands.iter().map(|command| self.run_in_pooler(command)))
+            .await
+            .into_iter()
+            .collect()
     }
 
-    async fn run_in_pooler(&self, Process { pod, container, operation }: &Process) -> Result<(), SendError> {
-        let pods = self.cluster.namespaced::<core::Pod>(&self.plan.workload.namespace);
-        if pods.find_same(&pod.name, &pod.uid).await?.is_none_or(|found| found.is_terminating()) {
+    async fn run_in_pooler(
+        &self,
+        Process {
+            pod,
+            container,
+            operation,
+        }: &Process,
+    ) -> Result<(), SendError> {
+        let pods = self
+            .cluster
+            .namespaced::<core::Pod>(&self.plan.workload.namespace);
+        if pods
+            .find_same(&pod.name, &pod.uid)
+            .await?
+            .is_none_or(|found| found.is_terminating())
+        {
             return Ok(());
         }
-        self.exec_mutating(&self.command(&pod.name, container, operation).await?, None).await.map(drop)
+        self.exec_mutating(&self.command(&pod.name, container, operation).await?, None)
+            .await
+            .map(drop)
     }
 
-    /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
-    async fn poll(&self, pod: &ObjectRef, container: &ContainerName, operation: &Operation) -> Result<(), SendError> {
+    /// Runs one polling attempt. External programs report only an exit code, so any non-zero code
+    /// means retry.
+    async fn poll(
+        &self,
+        pod: &ObjectRef,
+        container: &ContainerName,
+        operation: &Operation,
+    ) -> Result<(), SendError> {
         let mut operation = operation.clone();
         if let Some(lookup) = engines::id_lookup(&operation) {
             let members = self.run(pod, container, &lookup.query).await?;
@@ -323,26 +555,49 @@ impl<'a> LiveCluster<'a> {
         let command = self.command(&pod.name, container, &operation).await?;
         self.ensure_same_member(pod).await?;
         match self.exec_mutating(&command, None).await {
-            Err(SendError::Refused(why)) if Script::of(&command.argv).is_none() => Err(SendError::RetryLater(why)),
+            Err(SendError::Refused(why)) if Script::of(&command.argv).is_none() => {
+                Err(SendError::RetryLater(why))
+            }
             sent => sent.map(|_| ()),
         }
     }
 
-    /// Runs a command that changes something, with a line on its standard input, and returns its output.
-    async fn exec_mutating(&self, command: &Command<'_>, line: Option<&str>) -> Result<String, SendError> {
-        command_output(&command.pod, self.cluster.exec_change(command, line, COMMAND_TIMEOUT).await)
+    /// Runs a command that changes something, with a line on its standard input, and returns its
+    /// output.
+    async fn exec_mutating(
+        &self,
+        command: &Command<'_>,
+        line: Option<&str>,
+    ) -> Result<String, SendError> {
+        command_output(
+            &command.pod,
+            self.cluster
+                .exec_change(command, line, COMMAND_TIMEOUT)
+                .await,
+        )
     }
 
-    /// Pipes the output of one command into another one. It may be a secret, so it is only held in memory.
+    /// Pipes the output of one command into another one. It may be a secret, so it is only held in
+    /// memory.
     async fn pipe(&self, from: &Process, into: &Command<'_>) -> Result<(), SendError> {
-        let text = self.run(&from.pod, &from.container, &from.operation).await?;
+        let text = self
+            .run(&from.pod, &from.container, &from.operation)
+            .await?;
         self.exec_mutating(into, Some(&text)).await.map(|_| ())
     }
 
-    /// Starts a helper pod, and writes its input file. Without one, it is done only with the work of the pod.
+    /// Starts a helper pod, and writes its input file. Without one, it is done only with the work
+    /// of the pod.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
         let argv = self.argv(&helper.operation).await?;
-        let state = helper::create(self.cluster, &self.plan.workload, &self.plan.id, helper, &argv).await?;
+        let state = helper::create(
+            self.cluster,
+            &self.plan.workload,
+            &self.plan.id,
+            helper,
+            &argv,
+        )
+        .await?;
         let input = match (state, &helper.input) {
             (HelperState::Starting(why), _) => return Err(SendError::RetryLater(why)),
             (state, None) => return Box::pin(self.finish_helper_pod(helper, state)).await,
@@ -360,47 +615,79 @@ impl<'a> LiveCluster<'a> {
     }
 
     /// Takes the result of a helper pod that has ended, or whose server has logged that it is done.
-    async fn finish_helper_pod(&self, helper: &HelperPod, state: HelperState) -> Result<(), SendError> {
+    async fn finish_helper_pod(
+        &self,
+        helper: &HelperPod,
+        state: HelperState,
+    ) -> Result<(), SendError> {
         let (cluster, workload) = (self.cluster, &self.plan.workload);
         let result = match (state, engines::awaited_log(&helper.operation)) {
             (HelperState::Failed(output), _) => Err(helper::failure(&output)),
-            (HelperState::Succeeded, None) => {
-                Ok(helper::report(cluster, workload, &helper.name).await?.unwrap_or_default())
-            }
+            (HelperState::Succeeded, None) => Ok(helper::report(cluster, workload, &helper.name)
+                .await?
+                .unwrap_or_default()),
             (HelperState::Succeeded, Some(_)) => Err("the server has stopped".to_owned()),
             (_, awaited) => {
-                let log = async || cluster.log(&workload.namespace, &helper.name, &helper.container).await;
+                let log = async || {
+                    cluster
+                        .log(&workload.namespace, &helper.name, &helper.container)
+                        .await
+                };
                 let line = match awaited {
-                    Some(text) => log().await?.lines().find(|line| line.contains(text)).map(str::to_owned),
+                    Some(text) => log()
+                        .await?
+                        .lines()
+                        .find(|line| line.contains(text))
+                        .map(str::to_owned),
                     None => None,
                 };
-                Ok(line.ok_or_else(|| SendError::RetryLater("the helper pod is at work".to_owned()))?)
+                Ok(line
+                    .ok_or_else(|| SendError::RetryLater("the helper pod is at work".to_owned()))?)
             }
         };
         match result {
             _ if helper.records_position => {
-                let fence = Fence { cluster, namespace: &workload.namespace, volumes: helper.volumes.fenced() };
-                Ok(fence.record_position(&result.unwrap_or_else(|why| format!("{UNREADABLE}{why}"))).await?)
+                let fence = Fence {
+                    cluster,
+                    namespace: &workload.namespace,
+                    volumes: helper.volumes.fenced(),
+                };
+                Ok(fence
+                    .record_position(&result.unwrap_or_else(|why| format!("{UNREADABLE}{why}")))
+                    .await?)
             }
             Ok(_) => Ok(()),
             Err(why) => {
                 // So that `resume` runs it again.
                 helper::delete(cluster, workload, &helper.name, &[]).await?;
-                Err(SendError::Refused(format!("the helper pod has failed: {why}")))
+                Err(SendError::Refused(format!(
+                    "the helper pod has failed: {why}"
+                )))
             }
         }
     }
 
-    async fn delete_helper_pod(&self, name: &str, member: &PodName, fenced: &[BoundVolume]) -> Result<(), SendError> {
+    async fn delete_helper_pod(
+        &self,
+        name: &str,
+        member: &PodName,
+        fenced: &[BoundVolume],
+    ) -> Result<(), SendError> {
         // Positions have a table of their own.
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
         let report = report.filter(|_| self.plan.goal != Goal::ReadPositions);
-        self.reports.borrow_mut().extend(report.map(|report| format!("measured on the volumes of {member}: {report}")));
+        self.reports
+            .borrow_mut()
+            .extend(report.map(|report| format!("measured on the volumes of {member}: {report}")));
         require_done(helper::delete(self.cluster, &self.plan.workload, name, fenced).await?)
     }
 
     /// Runs one stage of a migration.
-    async fn run_relocation_stage(&self, stage: Stage, relocation: &Relocation) -> Result<(), SendError> {
+    async fn run_relocation_stage(
+        &self,
+        stage: Stage,
+        relocation: &Relocation,
+    ) -> Result<(), SendError> {
         if stage.is_interruptible() {
             // A pass that fails may have changed the result of an earlier one.
             self.final_copy.take();
@@ -419,24 +706,37 @@ impl<'a> LiveCluster<'a> {
             return Ok(());
         }
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
-            let plugin_path = std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
-            let path = find_mover(&plugin_path, architecture).map_err(|error| SendError::Refused(error.to_string()))?;
+            let plugin_path =
+                std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
+            let path = find_mover(&plugin_path, architecture)
+                .map_err(|error| SendError::Refused(error.to_string()))?;
             std::fs::read(path).map_err(|error| SendError::Refused(error.to_string()))
         };
-        let programs = [program(&relocation.source.architecture)?, program(&relocation.target.architecture)?];
-        let report_progress = |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
-        let copy = VolumeCopy { migration, programs, on_progress: &report_progress };
+        let programs = [
+            program(&relocation.source.architecture)?,
+            program(&relocation.target.architecture)?,
+        ];
+        let report_progress =
+            |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
+        let copy = VolumeCopy {
+            migration,
+            programs,
+            on_progress: &report_progress,
+        };
         let done = if stage == Stage::Copy {
             copy.copy_live().await
         } else {
-            copy.copy_final().await.map(|made| *self.final_copy.borrow_mut() = Some(made))
+            copy.copy_final()
+                .await
+                .map(|made| *self.final_copy.borrow_mut() = Some(made))
         };
         *self.current_activity.borrow_mut() = None;
         done
     }
 
-    /// Starts `waiter` and `trigger`, and sends `preceding` once `waiter` is ready. `trigger` proceeds only if all those effects were
-    /// applied. Returns the result of `waiter`; if both fail, the error has both messages.
+    /// Starts `waiter` and `trigger`, and sends `preceding` once `waiter` is ready. `trigger`
+    /// proceeds only if all those effects were applied. Returns the result of `waiter`; if both
+    /// fail, the error has both messages.
     async fn coordinate(
         &self,
         waiter: &Process,
@@ -444,24 +744,37 @@ impl<'a> LiveCluster<'a> {
         preceding: &[&Effect],
     ) -> Result<(), (usize, SendError)> {
         let with_index = |error| (preceding.len(), error);
-        let (one, other) = tokio::join!(self.ensure_same_member(&waiter.pod), self.ensure_same_member(&trigger.pod));
+        let (one, other) = tokio::join!(
+            self.ensure_same_member(&waiter.pod),
+            self.ensure_same_member(&trigger.pod)
+        );
         one.and(other).map_err(with_index)?;
-        let waiter = self.command(&waiter.pod.name, &waiter.container, &waiter.operation).await.map_err(with_index)?;
-        let trigger =
-            self.command(&trigger.pod.name, &trigger.container, &trigger.operation).await.map_err(with_index)?;
+        let waiter = self
+            .command(&waiter.pod.name, &waiter.container, &waiter.operation)
+            .await
+            .map_err(with_index)?;
+        let trigger = self
+            .command(&trigger.pod.name, &trigger.container, &trigger.operation)
+            .await
+            .map_err(with_index)?;
         let mut sent = Ok(());
         let before = async {
             sent = Box::pin(send_sequentially(self, preceding)).await;
             sent.is_ok()
         };
-        let (waiter_outcome, trigger_outcome) =
-            self.cluster.exec_coordinated(&waiter, &trigger, before, COMMAND_TIMEOUT).await;
+        let (waiter_outcome, trigger_outcome) = self
+            .cluster
+            .exec_coordinated(&waiter, &trigger, before, COMMAND_TIMEOUT)
+            .await;
         sent?;
-        match (command_output(&waiter.pod, waiter_outcome), command_output(&trigger.pod, trigger_outcome)) {
+        match (
+            command_output(&waiter.pod, waiter_outcome),
+            command_output(&trigger.pod, trigger_outcome),
+        ) {
             (Ok(_), _) => Ok(()),
-            (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => {
-                Err(with_index(SendError::Refused(format!("{trigger_error}; {why}"))))
-            }
+            (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => Err(
+                with_index(SendError::Refused(format!("{trigger_error}; {why}"))),
+            ),
             (Err(error), _) => Err(with_index(error)),
         }
     }
@@ -471,31 +784,53 @@ impl<'a> LiveCluster<'a> {
         self.recreated_pod(pod).await.map(|_| ())
     }
 
-    /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
+    /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned
+    /// one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        if statefulset::member_uid(self.cluster, self.plan, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
+        if statefulset::member_uid(self.cluster, self.plan, &pod.name)
+            .await?
+            .as_deref()
+            == Some(pod.uid.as_str())
+        {
             return Ok(None);
         }
-        let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
+        let reads = RequiredReads {
+            pods: true,
+            claims: true,
+            ..RequiredReads::default()
+        };
         let snapshot = Box::pin(self.observe(reads)).await?;
-        if !snapshot.workloads.iter().any(|set| set.has_member(&pod.name)) {
+        if !snapshot
+            .workloads
+            .iter()
+            .any(|set| set.has_member(&pod.name))
+        {
             return Err(SendError::Refused(format!(
                 "{} is no longer a member: the StatefulSet was scaled down",
                 pod.name
             )));
         }
         match planner::current_pod(self.plan, &snapshot, pod) {
-            Known::Value(None) if snapshot.pods.iter().all(|found| found.meta.name != pod.name) => {
-                Err(SendError::RetryLater(format!("pod/{} is not recreated yet", pod.name)))
+            Known::Value(None)
+                if snapshot
+                    .pods
+                    .iter()
+                    .all(|found| found.meta.name != pod.name) =>
+            {
+                Err(SendError::RetryLater(format!(
+                    "pod/{} is not recreated yet",
+                    pod.name
+                )))
             }
             Known::Value(Some(found)) => Ok(Some(found.clone())),
             Known::Value(None) => Err(SendError::Refused(format!(
                 "pod/{} was recreated since the plan was made, and does not have the same volumes",
                 pod.name
             ))),
-            Known::Unknown(why) => {
-                Err(SendError::RetryLater(format!("cannot determine the volumes of pod/{}: {why}", pod.name)))
-            }
+            Known::Unknown(why) => Err(SendError::RetryLater(format!(
+                "cannot determine the volumes of pod/{}: {why}",
+                pod.name
+            ))),
         }
     }
 }
@@ -523,7 +858,15 @@ impl ExecutionTarget for LiveCluster<'_> {
     }
 
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        if let Some((last @ Effect::Coordinate { waiter, trigger, description: _ }, preceding)) = effects.split_last() {
+        if let Some((
+            last @ Effect::Coordinate {
+                waiter,
+                trigger,
+                description: _,
+            },
+            preceding,
+        )) = effects.split_last()
+        {
             let started = Instant::now();
             let sent = self.coordinate(waiter, trigger, preceding).await;
             log(last, started, sent.as_ref().err().map(|(_, error)| error));
@@ -549,7 +892,8 @@ fn require_done(progress: StageProgress) -> Result<(), SendError> {
     }
 }
 
-/// Logs one attempt of a step. The message of an error may quote the output of a command, so only its kind is logged.
+/// Logs one attempt of a step. The message of an error may quote the output of a command, so only
+/// its kind is logged.
 fn log(effect: &Effect, started: Instant, error: Option<&SendError>) {
     let result: &str = error.map_or("applied", Into::into);
     tracing::debug!(%result, ms = started.elapsed().as_millis(), "step \"{effect}\"");
@@ -574,9 +918,11 @@ fn command_output(pod: &PodName, outcome: Outcome) -> Result<String, SendError> 
     match outcome {
         Outcome::Done(value) => Ok(value),
         Outcome::Again(why) => Err(SendError::RetryLater(format!("{pod}: {why}"))),
-        Outcome::Failed(why) => Err(SendError::Refused(format!("the command in {pod} failed: {why}"))),
-        Outcome::Unknown(why) => {
-            Err(SendError::OutcomeUnknown(format!("the result of the command in {pod} is unknown: {why}")))
-        }
+        Outcome::Failed(why) => Err(SendError::Refused(format!(
+            "the command in {pod} failed: {why}"
+        ))),
+        Outcome::Unknown(why) => Err(SendError::OutcomeUnknown(format!(
+            "the result of the command in {pod} is unknown: {why}"
+        ))),
     }
 }

@@ -33,8 +33,8 @@ use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
 use crate::model::{Objection, Verdict};
 use crate::plan::{
-    AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR,
-    RequiredReads, Run, Stage, Step, When,
+    AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress,
+    ROLES_KNOWN_FOR, RequiredReads, Run, Stage, Step, When,
 };
 use crate::planner;
 pub use interrupt::Interrupt;
@@ -116,7 +116,9 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
-            (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => Ok(Next::Following),
+            (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => {
+                Ok(Next::Following)
+            }
             (None, progress) => execution.run_step(index, step, &progress).await,
         };
         match outcome {
@@ -129,11 +131,17 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
     execution.write(last, vec![JournalEvent::Finished]).await
 }
 
-/// The batch that starts at this step. `None` if any of its steps has started: they then resume one by one.
+/// The batch that starts at this step. `None` if any of its steps has started: they then resume one
+/// by one.
 fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
-    let batch =
-        run.plan.span(|phase| phase.is_batch).filter(|batch| *batch.start() == index && *batch.end() > index)?;
-    batch.clone().all(|index| run.progress(index) == Progress::Waiting).then_some(batch)
+    let batch = run
+        .plan
+        .span(|phase| phase.is_batch)
+        .filter(|batch| *batch.start() == index && *batch.end() > index)?;
+    batch
+        .clone()
+        .all(|index| run.progress(index) == Progress::Waiting)
+        .then_some(batch)
 }
 
 struct Execution<'e, T, J> {
@@ -168,9 +176,19 @@ enum Applied {
 }
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
-    async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<Next, StopReason> {
+    async fn run_step(
+        &mut self,
+        index: usize,
+        step: &Step,
+        progress: &Progress,
+    ) -> Result<Next, StopReason> {
         let started = Instant::now();
-        if self.plan.max_downtime.is_some() && self.plan.downtime().is_some_and(|steps| *steps.start() < index) {
+        if self.plan.max_downtime.is_some()
+            && self
+                .plan
+                .downtime()
+                .is_some_and(|steps| *steps.start() < index)
+        {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason.clear();
@@ -182,31 +200,54 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(repeat);
         }
         self.wait_until(index, &step.ensures, None).await?;
-        self.write(index, vec![JournalEvent::Done { step: index }]).await?;
-        (self.options.report)(Event::Done { step: index, took: started.elapsed() });
+        self.write(index, vec![JournalEvent::Done { step: index }])
+            .await?;
+        (self.options.report)(Event::Done {
+            step: index,
+            took: started.elapsed(),
+        });
         Ok(Next::Following)
     }
 
-    /// Executes a batch of steps: all `requires` before the first effect, all `ensures` after the last one. If it is unknown whether one
-    /// was applied, each step continues on its own.
+    /// Executes a batch of steps: all `requires` before the first effect, all `ensures` after the
+    /// last one. If it is unknown whether one was applied, each step continues on its own.
     async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
         let started = Instant::now();
         let (first, last, plan) = (*batch.start(), *batch.end(), self.plan);
         let steps = |range: Range<usize>| plan.steps().take(range.end).skip(range.start);
-        let all = |checks: fn(&Step) -> &[Check]| steps(first..last + 1).flat_map(checks).cloned().collect::<Vec<_>>();
-        // The promotion is journaled only once the steps before it have succeeded: until then, an undo does not need the candidate.
-        // Commands that coordinate it start before the other steps of their batch.
-        let is_sent_in_order =
-            |index: &usize| plan.step(*index).is_some_and(|step| !matches!(step.effect, Effect::Coordinate { .. }));
-        let promotion =
-            plan.point_of_no_return().filter(|step| batch.contains(step)).filter(is_sent_in_order).unwrap_or(first);
+        let all = |checks: fn(&Step) -> &[Check]| {
+            steps(first..last + 1)
+                .flat_map(checks)
+                .cloned()
+                .collect::<Vec<_>>()
+        };
+        // The promotion is journaled only once the steps before it have succeeded: until then, an
+        // undo does not need the candidate. Commands that coordinate it start before the other
+        // steps of their batch.
+        let is_sent_in_order = |index: &usize| {
+            plan.step(*index)
+                .is_some_and(|step| !matches!(step.effect, Effect::Coordinate { .. }))
+        };
+        let promotion = plan
+            .point_of_no_return()
+            .filter(|step| batch.contains(step))
+            .filter(is_sent_in_order)
+            .unwrap_or(first);
         let mut requires = all(|step| &step.requires);
         self.wait_reason.clear();
-        for part in [first..promotion, promotion..last + 1].into_iter().filter(|part| !part.is_empty()) {
+        for part in [first..promotion, promotion..last + 1]
+            .into_iter()
+            .filter(|part| !part.is_empty())
+        {
             (self.options.report)(Event::Started { step: part.start });
             let done = (first..part.start).map(|step| JournalEvent::Done { step });
-            let events = done.chain(part.clone().map(|step| JournalEvent::Began { step })).collect();
-            match self.prepare_attempt((part.start, last), &mem::take(&mut requires), None, events).await {
+            let events = done
+                .chain(part.clone().map(|step| JournalEvent::Began { step }))
+                .collect();
+            match self
+                .prepare_attempt((part.start, last), &mem::take(&mut requires), None, events)
+                .await
+            {
                 Err(StopReason::Interrupted { .. }) => return Err(self.interrupted(part.start)),
                 prepared => prepared?,
             };
@@ -214,46 +255,87 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 (self.options.report)(Event::Started { step: part.end - 1 });
             }
             let effects: Vec<&Effect> = steps(part.clone()).map(|step| &step.effect).collect();
-            match self.send(&Wait::start(plan, part.end - 1, "sending the requests"), &effects).await? {
+            match self
+                .send(
+                    &Wait::start(plan, part.end - 1, "sending the requests"),
+                    &effects,
+                )
+                .await?
+            {
                 Ok(()) => {
-                    self.last_attempt = self.last_attempt.filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
+                    self.last_attempt = self
+                        .last_attempt
+                        .filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
                 }
                 Err((index, SendError::Refused(why) | SendError::CopyOutdated(why))) => {
-                    return Err(StopReason::Failed { step: part.start + index, why });
+                    return Err(StopReason::Failed {
+                        step: part.start + index,
+                        why,
+                    });
                 }
                 Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
-                    (self.options.report)(Event::Retrying { step: part.start + index, why });
+                    (self.options.report)(Event::Retrying {
+                        step: part.start + index,
+                        why,
+                    });
                     for (index, step) in (part.start..).zip(steps(part.start..last + 1)) {
-                        let progress = if part.contains(&index) { Progress::Began } else { Progress::Waiting };
+                        let progress = if part.contains(&index) {
+                            Progress::Began
+                        } else {
+                            Progress::Waiting
+                        };
                         self.run_step(index, step, &progress).await?;
                     }
                     return Ok(());
                 }
             }
         }
-        self.wait_until(last, &all(|step| &step.ensures), None).await?;
-        self.write(last, (promotion..=last).map(|step| JournalEvent::Done { step }).collect()).await?;
-        batch.for_each(|step| (self.options.report)(Event::Done { step, took: started.elapsed() }));
+        self.wait_until(last, &all(|step| &step.ensures), None)
+            .await?;
+        self.write(
+            last,
+            (promotion..=last)
+                .map(|step| JournalEvent::Done { step })
+                .collect(),
+        )
+        .await?;
+        batch.for_each(|step| {
+            (self.options.report)(Event::Done {
+                step,
+                took: started.elapsed(),
+            })
+        });
         Ok(())
     }
 
-    /// Records why the run stopped. If the journal cannot be written either, the first reason is kept.
+    /// Records why the run stopped. If the journal cannot be written either, the first reason is
+    /// kept.
     async fn record_stop(&mut self, stop: StopReason) -> StopReason {
         let event = match &stop {
-            StopReason::Interrupted { step, wait_reason: _ } => JournalEvent::Interrupted { step: *step },
-            StopReason::Failed { step, why } => JournalEvent::Failed { step: *step, why: why.clone() },
+            StopReason::Interrupted {
+                step,
+                wait_reason: _,
+            } => JournalEvent::Interrupted { step: *step },
+            StopReason::Failed { step, why } => JournalEvent::Failed {
+                step: *step,
+                why: why.clone(),
+            },
             StopReason::Journal { .. } => return stop,
         };
         match (self.journal.append(vec![event]).await, stop) {
             (Ok(()), stop) => stop,
             // A run that belongs to another process now must not be undone automatically.
-            (Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })), StopReason::Failed { step, .. })
+            (
+                Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })),
+                StopReason::Failed { step, .. },
+            )
             | (Err(why), StopReason::Interrupted { step, .. } | StopReason::Journal { step, .. }) => {
                 StopReason::Journal { step, why }
             }
-            (Err(error), StopReason::Failed { step, why }) => {
-                StopReason::Failed { step, why: format!("{why}; and {error}") }
-            }
+            (Err(error), StopReason::Failed { step, why }) => StopReason::Failed {
+                step,
+                why: format!("{why}; and {error}"),
+            },
         }
     }
 
@@ -265,15 +347,23 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     fn interrupted(&self, step: usize) -> StopReason {
-        StopReason::Interrupted { step, wait_reason: self.wait_reason.clone() }
+        StopReason::Interrupted {
+            step,
+            wait_reason: self.wait_reason.clone(),
+        }
     }
 
     fn stop_if_interrupted(&self, step: usize) -> Result<(), StopReason> {
-        if self.options.interrupt.is_requested() { Err(self.interrupted(step)) } else { Ok(()) }
+        if self.options.interrupt.is_requested() {
+            Err(self.interrupted(step))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Runs before every attempt of the steps `first` to `last`. Checks the preconditions, and proves with a conditional write that no
-    /// other process has taken over. `began` has the journal events of a first attempt.
+    /// Runs before every attempt of the steps `first` to `last`. Checks the preconditions, and
+    /// proves with a conditional write that no other process has taken over. `began` has the
+    /// journal events of a first attempt.
     async fn prepare_attempt(
         &mut self,
         (first, last): (usize, usize),
@@ -287,7 +377,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
             let overdue = self.overdue_checks(first);
-            let checks = [requires, if checks_all { &invariants } else { &[] }, &overdue].concat();
+            let checks = [
+                requires,
+                if checks_all { &invariants } else { &[] },
+                &overdue,
+            ]
+            .concat();
             if self.wait_until(last, &checks, applied_when).await? == Applied::Yes {
                 return Ok(Applied::Yes);
             }
@@ -301,7 +396,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
             self.last_attempt = Some(Stopwatch::start());
             if began.is_empty() {
-                self.journal.confirm_lock().await.map_err(|why| StopReason::Journal { step: first, why })?;
+                self.journal
+                    .confirm_lock()
+                    .await
+                    .map_err(|why| StopReason::Journal { step: first, why })?;
             } else {
                 self.write(first, mem::take(&mut began)).await?;
             }
@@ -314,60 +412,104 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Nobody has watched the failed primary while this run was interrupted or suspended.
     fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
-        if self.plan.phase_of(step).is_some_and(|phase| phase.must_be_watched)
+        if self
+            .plan
+            .phase_of(step)
+            .is_some_and(|phase| phase.must_be_watched)
             && self.planned.is_none_or(Stopwatch::was_suspended)
         {
-            return Err(StopReason::Failed { step, why: OUTDATED_DATA_LOSS.to_owned() });
+            return Err(StopReason::Failed {
+                step,
+                why: OUTDATED_DATA_LOSS.to_owned(),
+            });
         }
         Ok(())
     }
 
     /// Whether the cluster may have changed since the last attempt.
     fn is_stale(&self) -> bool {
-        self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE || stopwatch.was_suspended())
+        self.last_attempt.is_none_or(|stopwatch| {
+            stopwatch.elapsed() > MAX_CHECK_AGE || stopwatch.was_suspended()
+        })
     }
 
     /// The checks of all roles and of the candidate, if a person has had the time to change them.
     fn overdue_checks(&self, index: usize) -> Vec<Check> {
-        let is_due = self.roles_checked.is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
-        self.plan.phase_of(index).filter(|_| is_due).map(|phase| phase.holds_after_absence.clone()).unwrap_or_default()
+        let is_due = self
+            .roles_checked
+            .is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
+        self.plan
+            .phase_of(index)
+            .filter(|_| is_due)
+            .map(|phase| phase.holds_after_absence.clone())
+            .unwrap_or_default()
     }
 
     /// Sends the effect until it is applied or refused.
-    async fn apply(&mut self, index: usize, step: &Step, mut may_be_applied: bool) -> Result<Next, StopReason> {
+    async fn apply(
+        &mut self,
+        index: usize,
+        step: &Step,
+        mut may_be_applied: bool,
+    ) -> Result<Next, StopReason> {
         let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
         let mut began = vec![JournalEvent::Began { step: index }];
         let started = Instant::now();
         loop {
-            let applied_when = step.applied_when.check().filter(|_| may_be_applied && !step.requires.is_empty());
-            if self.prepare_attempt((index, index), &step.requires, applied_when, mem::take(&mut began)).await?
+            let applied_when = step
+                .applied_when
+                .check()
+                .filter(|_| may_be_applied && !step.requires.is_empty());
+            if self
+                .prepare_attempt(
+                    (index, index),
+                    &step.requires,
+                    applied_when,
+                    mem::take(&mut began),
+                )
+                .await?
                 == Applied::Yes
             {
                 return Ok(Next::Following);
             }
             may_be_applied = true;
             let attempt = Instant::now();
-            let why = match self.send(&wait, &[&step.effect]).await?.map_err(|(_, error)| error) {
+            let why = match self
+                .send(&wait, &[&step.effect])
+                .await?
+                .map_err(|(_, error)| error)
+            {
                 Ok(()) => return Ok(Next::Following),
-                Err(SendError::Refused(why)) => return Err(StopReason::Failed { step: index, why }),
+                Err(SendError::Refused(why)) => {
+                    return Err(StopReason::Failed { step: index, why });
+                }
                 Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
                     unknown_outcomes = 0;
                     // A drain can take hours, and each attempt may start a JVM.
-                    let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(FIRST_PAUSE, MAX_BACKOFF);
+                    let backoff = (started.elapsed() / 5)
+                        .max(attempt.elapsed())
+                        .clamp(FIRST_PAUSE, MAX_BACKOFF);
                     // A command in a container is more expensive than a request to the API server.
-                    let shortest = if matches!(step.effect, Effect::Relocate { .. } | Effect::Rebind(_)) {
-                        Duration::ZERO
-                    } else {
-                        FIRST_PAUSE
-                    };
-                    self.wait(&wait, self.downtime_interval(&wait).map_or(backoff, |interval| interval.max(shortest)))
-                        .await?;
+                    let shortest =
+                        if matches!(step.effect, Effect::Relocate { .. } | Effect::Rebind(_)) {
+                            Duration::ZERO
+                        } else {
+                            FIRST_PAUSE
+                        };
+                    self.wait(
+                        &wait,
+                        self.downtime_interval(&wait)
+                            .map_or(backoff, |interval| interval.max(shortest)),
+                    )
+                    .await?;
                     // The roles may have changed while this step waited.
-                    self.last_attempt = self.last_attempt.filter(|_| started.elapsed() <= MAX_CHECK_AGE);
+                    self.last_attempt = self
+                        .last_attempt
+                        .filter(|_| started.elapsed() <= MAX_CHECK_AGE);
                     continue;
                 }
                 Err(SendError::OutcomeUnknown(why)) => why,
@@ -388,25 +530,39 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Returns to the final pass of a migration, unless the member has been down for too long.
     fn repeat_final_copy(&self, mut wait: Wait, why: String) -> Result<Next, StopReason> {
         let Some((step, _)) = self.plan.stage(Stage::Finish) else {
-            return Err(StopReason::Failed { step: wait.step, why });
+            return Err(StopReason::Failed {
+                step: wait.step,
+                why,
+            });
         };
         wait.set_reason(why, None);
         self.stop_if_timed_out(&wait)?;
-        (self.options.report)(Event::Retrying { step, why: wait.why });
+        (self.options.report)(Event::Retrying {
+            step,
+            why: wait.why,
+        });
         Ok(Next::Repeat(step))
     }
 
-    /// Sends effects once, and renews the lock meanwhile. Only copies are cancelled by a signal or the timeout of their step: all
-    /// other effects have a short timeout of their own.
-    async fn send(&mut self, wait: &Wait, effects: &[&Effect]) -> Result<Result<(), (usize, SendError)>, StopReason> {
+    /// Sends effects once, and renews the lock meanwhile. Only copies are cancelled by a signal or
+    /// the timeout of their step: all other effects have a short timeout of their own.
+    async fn send(
+        &mut self,
+        wait: &Wait,
+        effects: &[&Effect],
+    ) -> Result<Result<(), (usize, SendError)>, StopReason> {
         let (target, options) = (self.target, self.options);
         let is_interruptible = effects.iter().all(|effect| effect.is_interruptible());
         let mut sending = pin!(with_ticks(target.send_all(effects), || wait.tick(target, options)));
-        let journal_error = |why| StopReason::Journal { step: wait.step, why };
+        let journal_error = |why| StopReason::Journal {
+            step: wait.step,
+            why,
+        };
         let checked = self.last_attempt.unwrap_or_else(Stopwatch::start);
         let mut awake = checked;
         loop {
-            // An effect can have several requests. After a suspend, it must not send the next one before the checks are repeated.
+            // An effect can have several requests. After a suspend, it must not send the next one
+            // before the checks are repeated.
             let unless_suspended = poll_fn(|context| {
                 if awake.elapsed() > MAX_PAUSE || checked.was_suspended() {
                     Poll::Ready(None)
@@ -444,10 +600,19 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 ///
 /// # Errors
 /// If the cluster cannot be read.
-pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<Objection>, ClusterError> {
-    let Some(first) = plan.step(0) else { return Ok(None) };
+pub async fn first_step_blocker(
+    plan: &Plan,
+    target: &impl ExecutionTarget,
+) -> Result<Option<Objection>, ClusterError> {
+    let Some(first) = plan.step(0) else {
+        return Ok(None);
+    };
     let evaluate = async |checks: &[Check]| {
-        Ok::<_, ClusterError>(planner::judge(checks, plan, &target.observe(RequiredReads::of(checks)).await?))
+        Ok::<_, ClusterError>(planner::judge(
+            checks,
+            plan,
+            &target.observe(RequiredReads::of(checks)).await?,
+        ))
     };
     if first.requires.is_empty() {
         return Ok(None);
@@ -457,5 +622,8 @@ pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> R
     {
         return Ok(None);
     }
-    Ok(evaluate(&first.requires).await?.objection().filter(Objection::is_lasting))
+    Ok(evaluate(&first.requires)
+        .await?
+        .objection()
+        .filter(Objection::is_lasting))
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{
-    Applied, Execution, ExecutionOptions, ExecutionTarget, FIRST_PAUSE, MAX_BACKOFF, MAX_CHECK_AGE, MAX_PAUSE,
-    PROBE_TIMEOUT, StopReason,
+    Applied, Execution, ExecutionOptions, ExecutionTarget, FIRST_PAUSE, MAX_BACKOFF, MAX_CHECK_AGE,
+    MAX_PAUSE, PROBE_TIMEOUT, StopReason,
 };
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
@@ -16,7 +16,8 @@ use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
 use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
 use crate::planner;
 
-/// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.
+/// How long a read may take in addition to its probes. After a longer one, its first answers are
+/// outdated.
 const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
 /// The shortest interval for polling while writes are paused.
@@ -28,16 +29,29 @@ fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
 }
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
-    /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
-    pub(super) async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
-        let Some(check) = step.applied_when.check() else { return Ok(Applied::No) };
+    /// Finds out whether an effect that may have been sent was applied, and waits while that is
+    /// unknown.
+    pub(super) async fn is_applied(
+        &mut self,
+        index: usize,
+        step: &Step,
+    ) -> Result<Applied, StopReason> {
+        let Some(check) = step.applied_when.check() else {
+            return Ok(Applied::No);
+        };
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
             let (target, options) = (self.target, self.options);
-            let why = match with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)).await {
+            let why = match with_ticks(target.observe(check.required_reads()), || {
+                wait.tick(target, options)
+            })
+            .await
+            {
                 Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
-                    Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => objection.measured,
+                    Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
+                        objection.measured
+                    }
                     Verdict::Fails(_) => return Ok(Applied::No),
                 },
                 Err(error) => error.to_string(),
@@ -47,8 +61,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Waits until all checks hold. Without checks, nothing is read. The wait also ends if `applied_when` holds: an earlier attempt may
-    /// take effect late, and make its own preconditions false.
+    /// Waits until all checks hold. Without checks, nothing is read. The wait also ends if
+    /// `applied_when` holds: an earlier attempt may take effect late, and make its own
+    /// preconditions false.
     pub(super) async fn wait_until(
         &mut self,
         index: usize,
@@ -58,7 +73,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         if checks.is_empty() {
             return Ok(Applied::No);
         }
-        let reads = RequiredReads::of(checks).and(applied_when.map(Check::required_reads).unwrap_or_default());
+        let reads = RequiredReads::of(checks)
+            .and(applied_when.map(Check::required_reads).unwrap_or_default());
         let can_defer_probes = reads.runs_probes() && applied_when.is_none();
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
@@ -71,13 +87,22 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Some(interval) => interval,
                 None => pause.max(started.elapsed().min(MAX_BACKOFF)),
             };
-            let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
+            let max_age = MAX_READ_AGE
+                + 2 * self
+                    .plan
+                    .probe_timeout
+                    .map_or(PROBE_TIMEOUT, Timeout::duration);
             let verdict = match &observed {
                 Ok(_) if started.was_suspended() => {
                     Verdict::unknown("this process was suspended while it read the state")
                 }
-                Ok(_) if started.elapsed() > max_age => Verdict::unknown("reading the state took too long"),
-                Ok(snapshot) if applied_when.is_some_and(|check| self.judge(check, snapshot) == Verdict::Holds) => {
+                Ok(_) if started.elapsed() > max_age => {
+                    Verdict::unknown("reading the state took too long")
+                }
+                Ok(snapshot)
+                    if applied_when
+                        .is_some_and(|check| self.judge(check, snapshot) == Verdict::Holds) =>
+                {
                     return Ok(Applied::Yes);
                 }
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
@@ -86,13 +111,22 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
                 Verdict::Fails(objection) if objection.is_lasting() => {
-                    return Err(StopReason::Failed { step: index, why: objection.to_string() });
+                    return Err(StopReason::Failed {
+                        step: index,
+                        why: objection.to_string(),
+                    });
                 }
                 Verdict::Fails(objection) => wait.set_reason(objection.measured, objection.measure),
             }
-            let unmet_without_probes = observed.as_ref().ok().filter(|_| can_defer_probes).and_then(|snapshot| {
-                checks.iter().find(|check| !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot))
-            });
+            let unmet_without_probes = observed
+                .as_ref()
+                .ok()
+                .filter(|_| can_defer_probes)
+                .and_then(|snapshot| {
+                    checks.iter().find(|check| {
+                        !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot)
+                    })
+                });
             match unmet_without_probes {
                 Some(check) => self.wait_without_probes(&mut wait, check).await?,
                 None => self.wait(&wait, delay).await?,
@@ -101,16 +135,25 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Pauses until a check that needs only the API server may hold, or the other checks are no longer current. A probe may start a JVM in
-    /// every member, and the wait cannot end before this check holds.
-    async fn wait_without_probes(&mut self, wait: &mut Wait, check: &Check) -> Result<(), StopReason> {
+    /// Pauses until a check that needs only the API server may hold, or the other checks are no
+    /// longer current. A probe may start a JVM in every member, and the wait cannot end before this
+    /// check holds.
+    async fn wait_without_probes(
+        &mut self,
+        wait: &mut Wait,
+        check: &Check,
+    ) -> Result<(), StopReason> {
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
             let interval = poll_interval(wait, FIRST_PAUSE / 2);
-            self.wait(wait, self.downtime_interval(wait).unwrap_or(interval)).await?;
+            self.wait(wait, self.downtime_interval(wait).unwrap_or(interval))
+                .await?;
             let observed = self.observe(wait, check.required_reads()).await?;
-            let Ok(Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. })) =
-                observed.map(|snapshot| self.judge(check, &snapshot))
+            let Ok(Verdict::Fails(Objection {
+                kind: ObjectionKind::Transient,
+                measured: why,
+                ..
+            })) = observed.map(|snapshot| self.judge(check, &snapshot))
             else {
                 break;
             };
@@ -128,7 +171,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Reads the cluster, unless the user interrupts.
-    async fn observe(&self, wait: &Wait, reads: RequiredReads) -> Result<Result<Snapshot, ClusterError>, StopReason> {
+    async fn observe(
+        &self,
+        wait: &Wait,
+        reads: RequiredReads,
+    ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
         tokio::select! {
             observed = with_ticks(self.target.observe_while_waiting(reads), || wait.tick(self.target, self.options)) => Ok(observed),
             () = self.options.interrupt.requested() => Err(self.interrupted(wait.step)),
@@ -137,42 +184,70 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// The interval for polling the API server, if writes are paused during this wait.
     pub(super) fn downtime_interval(&self, wait: &Wait) -> Option<Duration> {
-        self.is_in_write_pause(wait.step).then(|| poll_interval(wait, MIN_DOWNTIME_INTERVAL))
+        self.is_in_write_pause(wait.step)
+            .then(|| poll_interval(wait, MIN_DOWNTIME_INTERVAL))
     }
 
     /// Whether writes are paused during this step.
     fn is_in_write_pause(&self, index: usize) -> bool {
-        self.plan.downtime().is_some_and(|steps| steps.contains(&index))
+        self.plan
+            .downtime()
+            .is_some_and(|steps| steps.contains(&index))
     }
 
-    /// The limit of the downtime, if this step counts towards it. After the point of no return, an undo could lose data.
+    /// The limit of the downtime, if this step counts towards it. After the point of no return, an
+    /// undo could lose data.
     pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
-        let counts = *self.plan.downtime()?.start() < index && Some(index) <= self.plan.point_of_no_return();
-        self.plan.max_downtime.filter(|_| counts).map(Timeout::duration)
+        let counts =
+            *self.plan.downtime()?.start() < index && Some(index) <= self.plan.point_of_no_return();
+        self.plan
+            .max_downtime
+            .filter(|_| counts)
+            .map(Timeout::duration)
     }
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let (step, why) = (wait.step, &wait.why);
-        let exceeded =
-            self.downtime_limit(step).filter(|limit| self.down_since.is_some_and(|since| since.elapsed() >= *limit));
+        let exceeded = self.downtime_limit(step).filter(|limit| {
+            self.down_since
+                .is_some_and(|since| since.elapsed() >= *limit)
+        });
         let expired = if let Some(limit) = exceeded {
-            format!("the downtime has reached {} s, the limit of --max-downtime", limit.as_secs())
+            format!(
+                "the downtime has reached {} s, the limit of --max-downtime",
+                limit.as_secs()
+            )
         } else if wait.has_timed_out() {
             format!("timed out after {:?}", wait.timeout)
-        } else if self.options.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+        } else if self
+            .options
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+        {
             "the run exceeded --timeout".to_owned()
         } else {
             return Ok(());
         };
-        Err(StopReason::Failed { step, why: format!("{why} ({expired})") })
+        Err(StopReason::Failed {
+            step,
+            why: format!("{why} ({expired})"),
+        })
     }
 
     /// After the point of no return, the limit of the downtime is only reported.
     fn overdue_note(&self, index: usize) -> Option<String> {
-        let limit = self.plan.max_downtime.filter(|_| self.is_in_write_pause(index))?.duration();
-        let note =
-            format!("; down for more than {} s (--max-downtime), but an undo could lose writes now", limit.as_secs());
-        self.down_since.filter(|since| since.elapsed() >= limit).map(|_| note)
+        let limit = self
+            .plan
+            .max_downtime
+            .filter(|_| self.is_in_write_pause(index))?
+            .duration();
+        let note = format!(
+            "; down for more than {} s (--max-downtime), but an undo could lose writes now",
+            limit.as_secs()
+        );
+        self.down_since
+            .filter(|since| since.elapsed() >= limit)
+            .map(|_| note)
     }
 
     /// Reports the wait and pauses, unless a timeout has expired.
@@ -180,7 +255,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         self.stop_if_timed_out(wait)?;
         let (step, why) = (wait.step, &wait.why);
         self.wait_reason.clone_from(why);
-        (self.options.report)(wait.event(why.clone() + &self.overdue_note(step).unwrap_or_default()));
+        (self.options.report)(
+            wait.event(why.clone() + &self.overdue_note(step).unwrap_or_default()),
+        );
         self.pause(step, pause).await
     }
 
@@ -215,17 +292,30 @@ impl Wait {
     pub(super) fn start(plan: &Plan, step: usize, why: &str) -> Self {
         // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.step_count().saturating_sub(1));
-        let timeout = plan.step(step).map(|step| step.timeout.duration()).unwrap_or_default();
-        Self { step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
+        let timeout = plan
+            .step(step)
+            .map(|step| step.timeout.duration())
+            .unwrap_or_default();
+        Self {
+            step,
+            why: why.to_owned(),
+            timeout,
+            started: Instant::now(),
+            progress: None,
+        }
     }
 
-    /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the total.
+    /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the
+    /// total.
     pub(super) fn set_reason(&mut self, why: String, measure: Option<Measure>) {
         self.why = why;
         let before = self.progress.map_or(0, |amount| amount.total);
         self.progress = measure.map(|Measure { remaining, total }| {
             let total = total.unwrap_or(before.max(remaining));
-            Amount { done: total.saturating_sub(remaining), total }
+            Amount {
+                done: total.saturating_sub(remaining),
+                total,
+            }
         });
     }
 
@@ -241,8 +331,19 @@ impl Wait {
 
     /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
-        let (step, since, timeout, progress) = (self.step, self.started.elapsed(), self.timeout, self.progress);
-        Event::Waiting { step, why, since, timeout, progress }
+        let (step, since, timeout, progress) = (
+            self.step,
+            self.started.elapsed(),
+            self.timeout,
+            self.progress,
+        );
+        Event::Waiting {
+            step,
+            why,
+            since,
+            timeout,
+            progress,
+        }
     }
 
     /// Reports that the wait continues, and which server does not respond.
@@ -251,12 +352,23 @@ impl Wait {
             let (step, since, timeout) = (self.step, self.started.elapsed(), self.timeout);
             let progress = measure.map(|Measure { remaining, total }| {
                 let total = total.unwrap_or(remaining);
-                Amount { done: total.saturating_sub(remaining), total }
+                Amount {
+                    done: total.saturating_sub(remaining),
+                    total,
+                }
             });
-            return (options.report)(Event::Waiting { step, why: activity, since, timeout, progress });
+            return (options.report)(Event::Waiting {
+                step,
+                why: activity,
+                since,
+                timeout,
+                progress,
+            });
         }
-        let unresponsive =
-            target.unresponsive_server().map(|unresponsive| format!("; {unresponsive}")).unwrap_or_default();
+        let unresponsive = target
+            .unresponsive_server()
+            .map(|unresponsive| format!("; {unresponsive}"))
+            .unwrap_or_default();
         (options.report)(self.event(format!("{}{unresponsive}", self.why)));
     }
 }
@@ -278,7 +390,13 @@ mod tests {
     use super::*;
 
     fn wait() -> Wait {
-        Wait { step: 0, why: String::new(), timeout: Duration::from_secs(9), started: Instant::now(), progress: None }
+        Wait {
+            step: 0,
+            why: String::new(),
+            timeout: Duration::from_secs(9),
+            started: Instant::now(),
+            progress: None,
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -286,12 +404,30 @@ mod tests {
         let mut wait = wait();
         let mut reported = Vec::new();
         for remaining in [4, 6, 3, 0] {
-            wait.set_reason("shards".to_owned(), Some(Measure { remaining, total: None }));
+            wait.set_reason(
+                "shards".to_owned(),
+                Some(Measure {
+                    remaining,
+                    total: None,
+                }),
+            );
             reported.extend(wait.progress.map(|amount| (amount.done, amount.total)));
         }
         assert_eq!(reported, [(0, 4), (0, 6), (3, 6), (6, 6)]);
-        wait.set_reason("bytes".to_owned(), Some(Measure { remaining: 30, total: Some(100) }));
-        assert_eq!(wait.progress, Some(Amount { done: 70, total: 100 }));
+        wait.set_reason(
+            "bytes".to_owned(),
+            Some(Measure {
+                remaining: 30,
+                total: Some(100),
+            }),
+        );
+        assert_eq!(
+            wait.progress,
+            Some(Amount {
+                done: 70,
+                total: 100
+            })
+        );
         wait.set_reason("pods".to_owned(), None);
         assert_eq!(wait.progress, None);
     }

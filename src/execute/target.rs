@@ -5,7 +5,10 @@ use crate::model::{Measure, Snapshot};
 use crate::plan::{Effect, RequiredReads};
 
 /// The target of a plan: a cluster, or a simulation in tests.
-#[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
+#[expect(
+    async_fn_in_trait,
+    reason = "everything runs on one thread, so that no future has to be Send"
+)]
 pub trait ExecutionTarget {
     /// Reads what the checks need. The StatefulSet itself is always read.
     ///
@@ -13,8 +16,8 @@ pub trait ExecutionTarget {
     /// If it cannot be read now.
     async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
 
-    /// Like [`Self::observe`], while a step waits for its checks. Unlike that, it may act: an evicted server that still runs gets its shutdown
-    /// command again.
+    /// Like [`Self::observe`], while a step waits for its checks. Unlike that, it may act: an
+    /// evicted server that still runs gets its shutdown command again.
     ///
     /// # Errors
     /// If the cluster cannot be read now.

@@ -1,7 +1,9 @@
-//! Journals in local files: the plan, then one line per entry. Each line is synced to disk before the run continues.
+//! Journals in local files: the plan, then one line per entry. Each line is synced to disk before
+//! the run continues.
 //!
-//! Local-only journals end in `.local.jsonl`, copies of cluster journals in `.jsonl`, or in `.foreign.jsonl` if another machine has written
-//! to the journal. A copy only shows that the journal in the cluster is not forged: it is outdated once another machine resumes the run.
+//! Local-only journals end in `.local.jsonl`, copies of cluster journals in `.jsonl`, or in
+//! `.foreign.jsonl` if another machine has written to the journal. A copy only shows that the
+//! journal in the cluster is not forged: it is outdated once another machine resumes the run.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -16,7 +18,11 @@ const FOREIGN_EXTENSION: &str = ".foreign.jsonl";
 
 /// The directory for the journals of a StatefulSet.
 fn directory(workload: &WorkloadRef) -> Result<PathBuf, JournalError> {
-    let env_path = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let env_path = |name: &str| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
     let state = env_path("XDG_STATE_HOME")
         .or_else(|| env_path("HOME").map(|directory| directory.join(".local/state")))
         .or_else(|| env_path("LOCALAPPDATA"))
@@ -24,11 +30,17 @@ fn directory(workload: &WorkloadRef) -> Result<PathBuf, JournalError> {
             path: "~/.local/state".to_owned(),
             why: "neither XDG_STATE_HOME nor HOME is set".to_owned(),
         })?;
-    Ok(state.join("kubectl-stateful").join(workload.namespace.as_str()).join(workload.uid.as_str()))
+    Ok(state
+        .join("kubectl-stateful")
+        .join(workload.namespace.as_str())
+        .join(workload.uid.as_str()))
 }
 
 fn disk_error(path: &Path) -> impl Fn(io::Error) -> JournalError + '_ {
-    move |error| JournalError::Disk { path: path.display().to_string(), why: error.to_string() }
+    move |error| JournalError::Disk {
+        path: path.display().to_string(),
+        why: error.to_string(),
+    }
 }
 
 /// Opens a file for appending. New files and directories are accessible only to their owner.
@@ -39,12 +51,24 @@ fn open_private(directory: &Path, path: &Path) -> Result<File, JournalError> {
         std::os::unix::fs::DirBuilderExt::mode(&mut directories, 0o700);
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     }
-    directories.recursive(true).create(directory).map_err(disk_error(directory))?;
-    options.create(true).append(true).open(path).map_err(disk_error(path))
+    directories
+        .recursive(true)
+        .create(directory)
+        .map_err(disk_error(directory))?;
+    options
+        .create(true)
+        .append(true)
+        .open(path)
+        .map_err(disk_error(path))
 }
 
-/// Opens the file of a run, and creates it if necessary. A copy is written again, so that it equals the journal in the cluster.
-pub(super) fn open(run: &Run, location: JournalLocation, is_own: bool) -> Result<File, JournalError> {
+/// Opens the file of a run, and creates it if necessary. A copy is written again, so that it equals
+/// the journal in the cluster.
+pub(super) fn open(
+    run: &Run,
+    location: JournalLocation,
+    is_own: bool,
+) -> Result<File, JournalError> {
     let directory = directory(&run.plan.workload)?;
     let extension = match location {
         JournalLocation::Local => LOCAL_EXTENSION,
@@ -58,8 +82,13 @@ pub(super) fn open(run: &Run, location: JournalLocation, is_own: bool) -> Result
     let mut file = open_private(&directory, &path)?;
     if file.metadata().map_err(disk_error(&path))?.len() == 0 {
         let mut lines = to_json_line(&run.plan);
-        run.entries.iter().for_each(|entry| lines.push_str(&to_json_line(entry)));
-        if let Err(error) = file.write_all(lines.as_bytes()).and_then(|()| file.sync_all()) {
+        run.entries
+            .iter()
+            .for_each(|entry| lines.push_str(&to_json_line(entry)));
+        if let Err(error) = file
+            .write_all(lines.as_bytes())
+            .and_then(|()| file.sync_all())
+        {
             // An incomplete journal would block later runs.
             remove_file(&path)?;
             return Err(disk_error(&path)(error));
@@ -74,21 +103,35 @@ pub(super) fn open(run: &Run, location: JournalLocation, is_own: bool) -> Result
 pub(super) fn is_own(run: &Run) -> bool {
     let (workload, id) = (&run.plan.workload, &run.plan.id.0);
     [LOCAL_EXTENSION, COPY_EXTENSION].iter().any(|extension| {
-        let text = directory(workload)
-            .ok()
-            .and_then(|directory| fs::read_to_string(directory.join(format!("{id}{extension}"))).ok());
-        let Some(Ok(copy)) = text.map(|text| parse_run(workload, id, &text)) else { return false };
-        // The file is written first, so the entries of its last write may be missing in the cluster.
-        let is_one_write = |entries: &[JournalEntry]| entries.iter().all(|entry| entry.at == entries[0].at);
-        copy.plan == run.plan && copy.entries.strip_prefix(&run.entries[..]).is_some_and(is_one_write)
+        let text = directory(workload).ok().and_then(|directory| {
+            fs::read_to_string(directory.join(format!("{id}{extension}"))).ok()
+        });
+        let Some(Ok(copy)) = text.map(|text| parse_run(workload, id, &text)) else {
+            return false;
+        };
+        // The file is written first, so the entries of its last write may be missing in the
+        // cluster.
+        let is_one_write =
+            |entries: &[JournalEntry]| entries.iter().all(|entry| entry.at == entries[0].at);
+        copy.plan == run.plan
+            && copy
+                .entries
+                .strip_prefix(&run.entries[..])
+                .is_some_and(is_one_write)
     })
 }
 
 /// Appends entries.
-pub(super) fn append(file: &mut File, run: &Run, entries: &[JournalEntry]) -> Result<(), JournalError> {
+pub(super) fn append(
+    file: &mut File,
+    run: &Run,
+    entries: &[JournalEntry],
+) -> Result<(), JournalError> {
     let path = run.plan.id.to_string();
     let lines: String = entries.iter().map(to_json_line).collect();
-    file.write_all(lines.as_bytes()).and_then(|()| file.sync_data()).map_err(disk_error(Path::new(&path)))
+    file.write_all(lines.as_bytes())
+        .and_then(|()| file.sync_data())
+        .map_err(disk_error(Path::new(&path)))
 }
 
 /// The ID of a run, and the run or why it cannot be read.
@@ -100,7 +143,12 @@ pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalErro
     let mut paths = list_dir(&directory(workload)?)?;
     paths.sort();
     for path in paths {
-        let Some(id) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(LOCAL_EXTENSION)) else { continue };
+        let Some(id) = path
+            .file_name()
+            .and_then(|name| name.to_str()?.strip_suffix(LOCAL_EXTENSION))
+        else {
+            continue;
+        };
         let text = fs::read_to_string(&path).map_err(disk_error(&path))?;
         runs.push((id.to_owned(), parse_run(workload, id, &text)));
     }
@@ -111,34 +159,54 @@ pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalErro
 fn list_dir(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
             return Ok(Vec::new());
         }
         Err(error) => return Err(disk_error(directory)(error)),
     };
-    entries.map(|entry| Ok(entry.map_err(disk_error(directory))?.path())).collect()
+    entries
+        .map(|entry| Ok(entry.map_err(disk_error(directory))?.path()))
+        .collect()
 }
 
 /// Ignores a last line truncated by a crash: the run never continued past that write.
 fn parse_run(workload: &WorkloadRef, id: &str, text: &str) -> Result<Run, Unreadable> {
     let complete_lines = text.rfind('\n').map_or("", |end| &text[..=end]);
-    let (plan, entries) = complete_lines.split_once('\n').unwrap_or((complete_lines, ""));
+    let (plan, entries) = complete_lines
+        .split_once('\n')
+        .unwrap_or((complete_lines, ""));
     read_run(workload, id, plan, entries)
 }
 
 /// Deletes the files of a run.
-pub(super) fn remove(workload: &WorkloadRef, id: &str, location: JournalLocation) -> Result<(), JournalError> {
+pub(super) fn remove(
+    workload: &WorkloadRef,
+    id: &str,
+    location: JournalLocation,
+) -> Result<(), JournalError> {
     let directory = directory(workload)?;
     let extensions = match location {
         JournalLocation::Local => &[LOCAL_EXTENSION][..],
         JournalLocation::Cluster => &[COPY_EXTENSION, FOREIGN_EXTENSION],
     };
-    extensions.iter().try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
+    extensions
+        .iter()
+        .try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
 }
 
 fn remove_file(path: &Path) -> Result<(), JournalError> {
     match fs::remove_file(path) {
-        Err(error) if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+        Err(error)
+            if !matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
             Err(disk_error(path)(error))
         }
         Ok(()) | Err(_) => Ok(()),

@@ -9,18 +9,21 @@ use super::run_journal::Remote;
 use super::storage::Storage;
 use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
 use super::{
-    Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, lease,
-    to_json_line,
+    Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL,
+    SUCCESSOR_UID_LABEL, disk, lease, to_json_line,
 };
 use crate::cluster::{Api, Cluster, Stopwatch, Stored};
 use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, Workload};
-use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
+use crate::plan::{
+    Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef,
+};
 use crate::planner;
 
 /// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
 const MAX_PLAN_BYTES: usize = 768 << 10;
 
-/// How many finished runs are kept, and as many of rolling restarts, which have one for each member.
+/// How many finished runs are kept, and as many of rolling restarts, which have one for each
+/// member.
 const HISTORY_LIMIT: usize = 10;
 
 /// Where journals are stored (`--journal`).
@@ -79,9 +82,15 @@ impl Journals<'_> {
         if self.location == JournalLocation::Local {
             return Vec::new();
         }
-        let verbs = |group, resource| ["get", "create", "patch"].map(|verb| Permission::new(verb, group, resource));
+        let verbs = |group, resource| {
+            ["get", "create", "patch"].map(|verb| Permission::new(verb, group, resource))
+        };
         let list = Permission::new("list", "", "configmaps");
-        verbs("", "configmaps").into_iter().chain([list]).chain(verbs("coordination.k8s.io", "leases")).collect()
+        verbs("", "configmaps")
+            .into_iter()
+            .chain([list])
+            .chain(verbs("coordination.k8s.io", "leases"))
+            .collect()
     }
 
     fn storage(&self) -> Storage {
@@ -93,7 +102,8 @@ impl Journals<'_> {
         self.storage().namespace
     }
 
-    /// Whether this machine has started a run and recorded all of its entries. Otherwise it may be forged.
+    /// Whether this machine has started a run and recorded all of its entries. Otherwise it may be
+    /// forged.
     pub fn is_own(&self, run: &Run) -> bool {
         disk::is_own(run)
     }
@@ -118,7 +128,9 @@ impl Journals<'_> {
     /// Also reads the runs of further StatefulSets.
     async fn runs_with(&self, further: &[WorkloadRef]) -> Result<StoredRuns, JournalError> {
         let sets = [vec![self.workload.clone()], self.others_with(further)].concat();
-        Ok(StoredRuns::merged(list_runs(self.cluster, &sets, self.namespace.as_ref(), self.location).await?))
+        Ok(StoredRuns::merged(
+            list_runs(self.cluster, &sets, self.namespace.as_ref(), self.location).await?,
+        ))
     }
 
     /// The other StatefulSets of the database, together with those that a plan has recorded.
@@ -131,13 +143,26 @@ impl Journals<'_> {
         sets
     }
 
-    /// Locks the StatefulSet and starts the journal of a new run. `undoes` is the run from which an undo was planned.
+    /// Locks the StatefulSet and starts the journal of a new run. `undoes` is the run from which an
+    /// undo was planned.
     ///
     /// # Errors
-    /// If the StatefulSet is locked, if another process has written a journal since the plan was made, or if the journal cannot be written.
-    pub async fn open(&self, plan: Plan, undoes: Option<&Run>) -> Result<RunJournal<'_>, JournalError> {
-        let opened = JournalEntry { at: (self.now)(), author: self.author.clone(), event: JournalEvent::Opened };
-        let run = Run { plan, entries: vec![opened] };
+    /// If the StatefulSet is locked, if another process has written a journal since the plan was
+    /// made, or if the journal cannot be written.
+    pub async fn open(
+        &self,
+        plan: Plan,
+        undoes: Option<&Run>,
+    ) -> Result<RunJournal<'_>, JournalError> {
+        let opened = JournalEntry {
+            at: (self.now)(),
+            author: self.author.clone(),
+            event: JournalEvent::Opened,
+        };
+        let run = Run {
+            plan,
+            entries: vec![opened],
+        };
         let stored_plan = to_json_line(&run.plan);
         if self.location == JournalLocation::Cluster && stored_plan.len() > MAX_PLAN_BYTES {
             return Err(JournalError::TooLarge(stored_plan.len() >> 10));
@@ -152,7 +177,12 @@ impl Journals<'_> {
             },
             "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
-        let create = async { self.configmaps().create(&configmap).await.map_err(JournalError::Cluster) };
+        let create = async {
+            self.configmaps()
+                .create(&configmap)
+                .await
+                .map_err(JournalError::Cluster)
+        };
         let journal = Box::pin(self.lock(&run, undoes, create)).await?;
         self.prune().await;
         Ok(journal)
@@ -161,8 +191,13 @@ impl Journals<'_> {
     /// Locks the StatefulSet and continues the journal of a run with an event.
     ///
     /// # Errors
-    /// If the StatefulSet is locked, or if another process has written a journal since the run was read.
-    pub async fn reopen(&self, run: &Run, event: JournalEvent) -> Result<RunJournal<'_>, JournalError> {
+    /// If the StatefulSet is locked, or if another process has written a journal since the run was
+    /// read.
+    pub async fn reopen(
+        &self,
+        run: &Run,
+        event: JournalEvent,
+    ) -> Result<RunJournal<'_>, JournalError> {
         let mut journal = Box::pin(self.lock(run, Some(run), self.read_if_unchanged(run))).await?;
         if let Err(error) = journal.append(vec![event]).await {
             journal.close().await;
@@ -172,22 +207,42 @@ impl Journals<'_> {
     }
 
     /// Fails unless `expected` is unchanged, and no run that is newer is unfinished.
-    async fn check_unchanged(&self, plan: &Plan, expected: Option<&Run>) -> Result<(), JournalError> {
+    async fn check_unchanged(
+        &self,
+        plan: &Plan,
+        expected: Option<&Run>,
+    ) -> Result<(), JournalError> {
         let found = self.runs_with(&plan.others).await?;
-        let is_expected = |stored: &StoredRun| expected.is_some_and(|run| stored.run.as_ref() == Ok(run));
+        let is_expected =
+            |stored: &StoredRun| expected.is_some_and(|run| stored.run.as_ref() == Ok(run));
         let exists = expected.is_none() || found.runs.iter().any(is_expected);
-        if exists && found.unfinished().is_none_or(is_expected) { Ok(()) } else { Err(JournalError::TakenOver) }
+        if exists && found.unfinished().is_none_or(is_expected) {
+            Ok(())
+        } else {
+            Err(JournalError::TakenOver)
+        }
     }
 
-    /// Reads the `ConfigMap` of a run, unless another process has written it since the run was read.
+    /// Reads the `ConfigMap` of a run, unless another process has written it since the run was
+    /// read.
     async fn read_if_unchanged(&self, run: &Run) -> Result<Stored<ConfigMap>, JournalError> {
         let name = self.configmap_name(&run.plan.id.0);
-        let configmap = self.configmaps().get(&name).await.map_err(JournalError::Cluster)?;
-        let found = parse_configmap(&configmap, &self.workload, &self.storage()).and_then(|stored| stored.run.ok());
-        if found.as_ref() == Some(run) { Ok(configmap) } else { Err(JournalError::TakenOver) }
+        let configmap = self
+            .configmaps()
+            .get(&name)
+            .await
+            .map_err(JournalError::Cluster)?;
+        let found = parse_configmap(&configmap, &self.workload, &self.storage())
+            .and_then(|stored| stored.run.ok());
+        if found.as_ref() == Some(run) {
+            Ok(configmap)
+        } else {
+            Err(JournalError::TakenOver)
+        }
     }
 
-    /// Returns the error that locking would report; `None` if the lock is free or the Lease is unreadable.
+    /// Returns the error that locking would report; `None` if the lock is free or the Lease is
+    /// unreadable.
     pub async fn lock_conflict(&self, run: &StoredRun) -> Option<JournalError> {
         match run.location {
             JournalLocation::Local => disk::lock(&run.workload).err(),
@@ -202,12 +257,25 @@ impl Journals<'_> {
         if self.location == JournalLocation::Local {
             return Ok(None);
         }
-        let take_over = if self.take_over { TakeOver::Yes } else { TakeOver::No };
+        let take_over = if self.take_over {
+            TakeOver::Yes
+        } else {
+            TakeOver::No
+        };
         let storage = Storage::of(set, self.namespace.as_ref());
-        Lease::acquire(self.cluster, &storage, &self.author, (self.now)(), take_over).await.map(Some)
+        Lease::acquire(
+            self.cluster,
+            &storage,
+            &self.author,
+            (self.now)(),
+            take_over,
+        )
+        .await
+        .map(Some)
     }
 
-    /// Locks the StatefulSet, reads the journals again under the lock, and opens the journal of `run`.
+    /// Locks the StatefulSet, reads the journals again under the lock, and opens the journal of
+    /// `run`.
     async fn lock(
         &self,
         run: &Run,
@@ -218,11 +286,13 @@ impl Journals<'_> {
         let lease = self.acquire(&self.workload).await?;
         let mut other_leases = Vec::new();
         let opened = async {
-            // Only until the journal exists: from then on, its unfinished run blocks the changes of the other StatefulSets.
+            // Only until the journal exists: from then on, its unfinished run blocks the changes of
+            // the other StatefulSets.
             for set in self.others_with(&run.plan.others) {
                 other_leases.extend(self.acquire(&set).await?);
             }
-            // Always taken, so that runs with local and cluster journals exclude each other on this machine.
+            // Always taken, so that runs with local and cluster journals exclude each other on this
+            // machine.
             let file_lock = match disk::lock(&self.workload) {
                 // A suspended process keeps its file lock, but has lost the Lease.
                 Err(JournalError::Locked { .. }) if self.take_over && lease.is_some() => None,
@@ -234,7 +304,15 @@ impl Journals<'_> {
             }
             let is_new = expected != Some(run);
             let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
-            Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Stored::default() }))
+            Ok((
+                file_lock,
+                file,
+                if lease.is_some() {
+                    configmap.await?
+                } else {
+                    Stored::default()
+                },
+            ))
         };
         let opened = opened.await;
         for other in other_leases {
@@ -243,7 +321,14 @@ impl Journals<'_> {
         match opened {
             Ok((file_lock, file, configmap)) => {
                 let remote = lease.map(|lease| self.remote(lease, run, &configmap));
-                Ok(RunJournal::new(run.clone(), file, file_lock, remote, self.author.clone(), self.now))
+                Ok(RunJournal::new(
+                    run.clone(),
+                    file,
+                    file_lock,
+                    remote,
+                    self.author.clone(),
+                    self.now,
+                ))
             }
             Err(error) => {
                 if let Some(lease) = lease {
@@ -255,18 +340,32 @@ impl Journals<'_> {
     }
 
     fn remote(&self, lease: Lease, run: &Run, configmap: &Stored<ConfigMap>) -> Remote<'_> {
-        let (name, version) = (self.configmap_name(&run.plan.id.0), configmap.version().to_owned());
-        Remote { cluster: self.cluster, configmaps: self.configmaps(), name, version, lease }
+        let (name, version) = (
+            self.configmap_name(&run.plan.id.0),
+            configmap.version().to_owned(),
+        );
+        Remote {
+            cluster: self.cluster,
+            configmaps: self.configmaps(),
+            name,
+            version,
+            lease,
+        }
     }
 
-    /// Passes the journals and the Lease on to the StatefulSet that has replaced this one. Its deletion has orphaned them.
+    /// Passes the journals and the Lease on to the StatefulSet that has replaced this one. Its
+    /// deletion has orphaned them.
     ///
     /// # Errors
     /// If they cannot be changed.
     pub async fn pass_on(&self, successor: &WorkloadRef) -> Result<(), JournalError> {
         let storage = Storage::of(successor, self.namespace.as_ref());
-        let patch =
-            json!({"metadata": {"labels": {SUCCESSOR_UID_LABEL: successor.uid}, "ownerReferences": storage.owners}});
+        let patch = json!({
+            "metadata": {
+                "labels": {SUCCESSOR_UID_LABEL: successor.uid},
+                "ownerReferences": storage.owners,
+            },
+        });
         // The newest first: without the journal of its undo, a run would be unfinished again.
         let own = self
             .runs()
@@ -276,7 +375,10 @@ impl Journals<'_> {
             .rev()
             .filter(|one| one.workload.name == successor.name && one.uid.is_some());
         for stored in own {
-            self.configmaps().patch(&self.configmap_name(&stored.id), &patch).await.map_err(JournalError::Cluster)?;
+            self.configmaps()
+                .patch(&self.configmap_name(&stored.id), &patch)
+                .await
+                .map_err(JournalError::Cluster)?;
         }
         lease::api(self.cluster, &storage.namespace)
             .patch(&storage.name, &patch)
@@ -285,20 +387,28 @@ impl Journals<'_> {
         Ok(())
     }
 
-    /// Deletes the oldest finished runs. It stops at an error: without the journal of its undo, a run would be unfinished again.
+    /// Deletes the oldest finished runs. It stops at an error: without the journal of its undo, a
+    /// run would be unfinished again.
     async fn prune(&self) {
-        let Ok(mut found) = self.runs().await else { return };
+        let Ok(mut found) = self.runs().await else {
+            return;
+        };
         // A repair needs the journal of an abandoned promotion.
         let needed = found.abandoned_promotion().map(|run| run.plan.id.0.clone());
         found.runs.retain(|stored| {
-            stored.workload.name == self.workload.name && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
+            stored.workload.name == self.workload.name
+                && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
         });
         let is_restart = |stored: &&StoredRun| {
             let original = stored.run.as_ref().ok().map(|run| run.plan.original_run());
-            let mut goals = found.readable().filter(|run| Some(&run.plan.id) == original).map(|run| &run.plan.goal);
+            let mut goals = found
+                .readable()
+                .filter(|run| Some(&run.plan.id) == original)
+                .map(|run| &run.plan.goal);
             goals.any(|goal| matches!(goal, Goal::Restart { .. } | Goal::Rollout { .. }))
         };
-        let kinds: [Vec<&StoredRun>; 2] = found.runs.iter().partition::<Vec<_>, _>(is_restart).into();
+        let kinds: [Vec<&StoredRun>; 2] =
+            found.runs.iter().partition::<Vec<_>, _>(is_restart).into();
         let oldest = kinds.iter().flat_map(|runs| {
             runs.iter()
                 .take(runs.len().saturating_sub(HISTORY_LIMIT))
@@ -306,7 +416,11 @@ impl Journals<'_> {
         });
         for old in oldest {
             if let Some(uid) = &old.uid
-                && self.configmaps().delete(&self.configmap_name(&old.id), uid).await.is_err()
+                && self
+                    .configmaps()
+                    .delete(&self.configmap_name(&old.id), uid)
+                    .await
+                    .is_err()
             {
                 return;
             }
@@ -319,7 +433,13 @@ impl Journals<'_> {
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
     async fn unfinished_runs(&self, found: &StoredRuns, snapshot: &Snapshot) -> Vec<UnfinishedRun> {
         let describe = |set: &WorkloadRef, summary, changes, state| UnfinishedRun {
-            workload: self.others.iter().find(|other| other.name == set.name).unwrap_or(&self.workload).uid.clone(),
+            workload: self
+                .others
+                .iter()
+                .find(|other| other.name == set.name)
+                .unwrap_or(&self.workload)
+                .uid
+                .clone(),
             summary,
             changes,
             is_migration: false,
@@ -329,22 +449,34 @@ impl Journals<'_> {
         };
         let Some(stored) = found.unfinished() else {
             let promotion = found.abandoned_promotion().map(|run| {
-                let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
-                (run, RunState::Abandoned { needs_fence: promoted || run.undo_violates(crate::model::Rule::StaleData) })
+                let promoted =
+                    run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
+                (
+                    run,
+                    RunState::Abandoned {
+                        needs_fence: promoted || run.undo_violates(crate::model::Rule::StaleData),
+                    },
+                )
             });
             let latest = found.readable().rfind(|run| {
                 !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
                     && !matches!(run.status(), RunStatus::Undone { .. })
             });
-            let migration =
-                latest.filter(|run| run.status() == RunStatus::Abandoned && run.restored_primary().is_some());
+            let migration = latest.filter(|run| {
+                run.status() == RunStatus::Abandoned && run.restored_primary().is_some()
+            });
             let eviction = migration
                 .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
                 .map(|run| (run, RunState::PrimaryEvicted));
             let abandoned = promotion.into_iter().chain(eviction);
             return abandoned
                 .map(|(run, state)| {
-                    describe(&run.plan.workload, format!("{} was abandoned", run.plan.goal), Vec::new(), state)
+                    describe(
+                        &run.plan.workload,
+                        format!("{} was abandoned", run.plan.goal),
+                        Vec::new(),
+                        state,
+                    )
                 })
                 .collect();
         };
@@ -359,32 +491,56 @@ impl Journals<'_> {
                 )];
             }
         };
-        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some() {
+        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some()
+        {
             RunState::Running
         } else if run.on_interruption() != crate::plan::OnInterruption::Resume {
             RunState::NeedsUndo
         } else {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
-        let changes = run.lasting_effects().iter().map(ToString::to_string).collect();
+        let changes = run
+            .lasting_effects()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         let is_migration = matches!(run.plan.goal, Goal::Migrate { .. });
-        let goal = &found.readable().find(|one| one.plan.id == *run.plan.original_run()).unwrap_or(run).plan.goal;
-        let set = snapshot.workloads.iter().find(|set| set.meta.uid == stored.workload.uid);
-        let (members, moves_primary) =
-            (set.map(|set| goal.members(set)).unwrap_or_default(), goal.new_primary().is_some());
+        let goal = &found
+            .readable()
+            .find(|one| one.plan.id == *run.plan.original_run())
+            .unwrap_or(run)
+            .plan
+            .goal;
+        let set = snapshot
+            .workloads
+            .iter()
+            .find(|set| set.meta.uid == stored.workload.uid);
+        let (members, moves_primary) = (
+            set.map(|set| goal.members(set)).unwrap_or_default(),
+            goal.new_primary().is_some(),
+        );
         let describe = |summary| UnfinishedRun {
             is_migration,
             members,
             moves_primary,
             ..describe(&stored.workload, summary, changes, state)
         };
-        let step = run.plan.step(run.steps_done()).filter(|_| state == RunState::Running);
-        let now = step.map(|step| format!("; now: {}", step.effect)).unwrap_or_default();
-        Vec::from_iter(run.unfinished_summary().map(|summary| describe(summary + &now)))
+        let step = run
+            .plan
+            .step(run.steps_done())
+            .filter(|_| state == RunState::Running);
+        let now = step
+            .map(|step| format!("; now: {}", step.effect))
+            .unwrap_or_default();
+        Vec::from_iter(
+            run.unfinished_summary()
+                .map(|summary| describe(summary + &now)),
+        )
     }
 }
 
-/// Adds the unfinished runs and the last promoted member of each database in a snapshot, with one request for each.
+/// Adds the unfinished runs and the last promoted member of each database in a snapshot, with one
+/// request for each.
 pub async fn read_unfinished(
     cluster: &Cluster,
     namespace: Option<&Namespace>,
@@ -393,7 +549,12 @@ pub async fn read_unfinished(
 ) {
     let mut runs = Vec::new();
     let refs = |sets: Vec<&Workload>| sets.into_iter().map(WorkloadRef::of).collect::<Vec<_>>();
-    for mut others in snapshot.databases().into_iter().map(refs).collect::<Vec<_>>() {
+    for mut others in snapshot
+        .databases()
+        .into_iter()
+        .map(refs)
+        .collect::<Vec<_>>()
+    {
         let journals = Journals {
             cluster,
             workload: others.remove(0),
@@ -408,15 +569,19 @@ pub async fn read_unfinished(
             Ok(found) => {
                 runs.extend(journals.unfinished_runs(&found, snapshot).await);
                 let sets = journals.others.iter().chain([&journals.workload]);
-                snapshot
-                    .last_promoted
-                    .extend(sets.filter_map(|set| Some((set.uid.clone(), found.last_promoted()?.clone()))));
+                snapshot.last_promoted.extend(
+                    sets.filter_map(|set| Some((set.uid.clone(), found.last_promoted()?.clone()))),
+                );
                 continue;
             }
             Err(JournalError::Cluster(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
-        return snapshot.record_gap(Gap { resource: Resource::Runs, why, attempted: true });
+        return snapshot.record_gap(Gap {
+            resource: Resource::Runs,
+            why,
+            attempted: true,
+        });
     }
     snapshot.runs = Some(runs);
 }

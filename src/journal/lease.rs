@@ -1,4 +1,5 @@
-//! The lock of a StatefulSet: a Lease that is renewed during a run, and can be taken over once its holder has died.
+//! The lock of a StatefulSet: a Lease that is renewed during a run, and can be taken over once its
+//! holder has died.
 
 use std::time::Duration;
 
@@ -67,12 +68,15 @@ impl Lease {
         let acquired_lease = loop {
             attempts += 1;
             let acquired_lease = match api(cluster, &storage.namespace).create(&lease).await {
-                Err(ClusterError::Conflict(_)) => acquire_existing(cluster, storage, holder, now, take_over).await,
+                Err(ClusterError::Conflict(_)) => {
+                    acquire_existing(cluster, storage, holder, now, take_over).await
+                }
                 acquired_lease => acquired_lease.map_err(JournalError::Cluster),
             };
             match acquired_lease {
                 // The Lease that existed was deleted meanwhile.
-                Err(JournalError::Cluster(ClusterError::NotFound(_))) if attempts < MAX_ATTEMPTS => {}
+                Err(JournalError::Cluster(ClusterError::NotFound(_)))
+                    if attempts < MAX_ATTEMPTS => {}
                 acquired_lease => break acquired_lease?,
             }
         };
@@ -86,14 +90,25 @@ impl Lease {
     }
 
     /// Returns a lock error that names the holder; `None` if the Lease is free or unreadable.
-    pub(super) async fn lock_conflict(cluster: &Cluster, storage: &Storage, now: Timestamp) -> Option<JournalError> {
-        let found = api(cluster, &storage.namespace).get(&storage.name).await.ok()?;
+    pub(super) async fn lock_conflict(
+        cluster: &Cluster,
+        storage: &Storage,
+        now: Timestamp,
+    ) -> Option<JournalError> {
+        let found = api(cluster, &storage.namespace)
+            .get(&storage.name)
+            .await
+            .ok()?;
         (!is_released(&found) && !has_expired(&found, now)).then(|| locked_error(&found))
     }
 
-    /// Renews the Lease when due. An unresponsive API server does not stop the run: no step starts meanwhile, and later the
-    /// resource version shows whether another process has taken over.
-    pub(super) async fn renew(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
+    /// Renews the Lease when due. An unresponsive API server does not stop the run: no step starts
+    /// meanwhile, and later the resource version shows whether another process has taken over.
+    pub(super) async fn renew(
+        &mut self,
+        cluster: &Cluster,
+        now: Timestamp,
+    ) -> Result<(), JournalError> {
         if self.renewed.elapsed() < RENEW_INTERVAL {
             return Ok(());
         }
@@ -108,17 +123,28 @@ impl Lease {
     }
 
     /// Renews the Lease now, and retries until it is known whether this process still holds it.
-    pub(super) async fn confirm(&mut self, cluster: &Cluster, now: fn() -> Timestamp) -> Result<(), JournalError> {
+    pub(super) async fn confirm(
+        &mut self,
+        cluster: &Cluster,
+        now: fn() -> Timestamp,
+    ) -> Result<(), JournalError> {
         retry_while_outcome_unknown(async || self.write(cluster, now()).await).await
     }
 
     /// Renews the Lease once, if no other process has acquired it.
     async fn write(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
-        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"renewTime": MicroTime(now)}});
+        let patch = json!({
+            "metadata": {"resourceVersion": self.version},
+            "spec": {"renewTime": MicroTime(now)},
+        });
         let leases = api(cluster, &self.namespace);
         let lease = match leases.patch(&self.name, &patch).await {
-            // Conflict: either the Lease was taken over, or the response to our last renewal was lost.
-            Err(ClusterError::Outdated(_)) => leases.get(&self.name).await.map_err(JournalError::Cluster)?,
+            // Conflict: either the Lease was taken over, or the response to our last renewal was
+            // lost.
+            Err(ClusterError::Outdated(_)) => leases
+                .get(&self.name)
+                .await
+                .map_err(JournalError::Cluster)?,
             written => written.map_err(JournalError::Cluster)?,
         };
         if holder(&lease).is_empty() {
@@ -134,8 +160,11 @@ impl Lease {
 
     /// Releases the Lease. If this fails, it expires.
     pub(super) async fn release(self, cluster: &Cluster) {
-        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"holderIdentity": ""}});
-        let _ = api(cluster, &self.namespace).patch(&self.name, &patch).await;
+        let patch =
+            json!({"metadata": {"resourceVersion": self.version}, "spec": {"holderIdentity": ""}});
+        let _ = api(cluster, &self.namespace)
+            .patch(&self.name, &patch)
+            .await;
     }
 }
 
@@ -148,18 +177,24 @@ async fn acquire_existing(
     take_over: TakeOver,
 ) -> Result<StoredLease, JournalError> {
     let leases = api(cluster, &storage.namespace);
-    let found = leases.get(&storage.name).await.map_err(JournalError::Cluster)?;
+    let found = leases
+        .get(&storage.name)
+        .await
+        .map_err(JournalError::Cluster)?;
     let mut now = now;
     if take_over == TakeOver::No && !is_released(&found) {
-        // To allow for clock skew, wait one lease duration and acquire the Lease only if it was not renewed.
+        // To allow for clock skew, wait one lease duration and acquire the Lease only if it was not
+        // renewed.
         if !has_expired(&found, now) {
             return Err(locked_error(&found));
         }
         tokio::time::sleep(LEASE_DURATION).await;
         now += LEASE_DURATION;
     }
-    let metadata =
-        json!({"resourceVersion": found.version(), "annotations": {PROCESS_ANNOTATION: process::current_identity()}});
+    let metadata = json!({
+        "resourceVersion": found.version(),
+        "annotations": {PROCESS_ANNOTATION: process::current_identity()},
+    });
     let patch = json!({"metadata": metadata, "spec": spec(author, now)});
     match leases.patch(&storage.name, &patch).await {
         Err(ClusterError::Outdated(_)) => Err(locked_error(&found)),
@@ -173,7 +208,10 @@ pub(super) fn api<'c>(cluster: &'c Cluster, namespace: &Namespace) -> Api<'c, co
 
 /// Whether the Lease was released, or its process has ended on this machine.
 fn is_released(lease: &StoredLease) -> bool {
-    holder(lease).is_empty() || lease.annotation(PROCESS_ANNOTATION).is_some_and(process::has_ended)
+    holder(lease).is_empty()
+        || lease
+            .annotation(PROCESS_ANNOTATION)
+            .is_some_and(process::has_ended)
 }
 
 fn spec(holder: &str, now: Timestamp) -> Value {
@@ -184,24 +222,39 @@ fn spec(holder: &str, now: Timestamp) -> Value {
 }
 
 fn holder(lease: &StoredLease) -> &str {
-    lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
+    lease
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.holder_identity.as_deref())
+        .unwrap_or_default()
 }
 
 fn acquire_time(lease: &StoredLease) -> Option<Timestamp> {
     Some(lease.spec.as_ref()?.acquire_time.as_ref()?.0)
 }
 
-/// Whether the holder may have died. A renewal in the future counts, too: the clock of the holder may be wrong.
+/// Whether the holder may have died. A renewal in the future counts, too: the clock of the holder
+/// may be wrong.
 fn has_expired(lease: &StoredLease, now: Timestamp) -> bool {
-    let Some(LeaseSpec { renew_time: Some(MicroTime(renewed)), lease_duration_seconds, .. }) = lease.spec else {
+    let Some(LeaseSpec {
+        renew_time: Some(MicroTime(renewed)),
+        lease_duration_seconds,
+        ..
+    }) = lease.spec
+    else {
         return false;
     };
     now.duration_since(renewed).as_secs().abs() > lease_duration_seconds.unwrap_or(0).into()
 }
 
 fn locked_error(lease: &StoredLease) -> JournalError {
-    let since = acquire_time(lease).map(|at| format!("{at:.6}")).unwrap_or_default();
-    JournalError::Locked { holder: holder(lease).to_owned(), since }
+    let since = acquire_time(lease)
+        .map(|at| format!("{at:.6}"))
+        .unwrap_or_default();
+    JournalError::Locked {
+        holder: holder(lease).to_owned(),
+        since,
+    }
 }
 
 #[cfg(test)]
@@ -214,11 +267,18 @@ mod tests {
     use super::*;
 
     /// The response to a patch of an older version.
-    const OUTDATED: (u16, &str) = (409, r#"{"kind": "Status", "message": "the object has been modified"}"#);
+    const OUTDATED: (u16, &str) = (
+        409,
+        r#"{"kind": "Status", "message": "the object has been modified"}"#,
+    );
 
     fn storage() -> Storage {
         Storage::of(
-            &crate::plan::WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "set".to_owned().into() },
+            &crate::plan::WorkloadRef {
+                namespace: "shop".into(),
+                name: "db".into(),
+                uid: "set".to_owned().into(),
+            },
             None,
         )
     }
@@ -228,15 +288,24 @@ mod tests {
     }
 
     fn held_since(acquired: &str) -> Lease {
-        let Storage { namespace, name, .. } = storage();
+        let Storage {
+            namespace, name, ..
+        } = storage();
         let acquired = Some(acquired.parse().unwrap());
-        Lease { namespace, name, acquired, version: "1".to_owned(), renewed: Stopwatch::start() }
+        Lease {
+            namespace,
+            name,
+            acquired,
+            version: "1".to_owned(),
+            renewed: Stopwatch::start(),
+        }
     }
 
     /// A server whose response depends only on the method.
     #[expect(clippy::disallowed_types, reason = "the client under test")]
     fn mock_cluster(reply: impl Fn(&str) -> (u16, &'static str) + Send + 'static) -> Cluster {
-        let (service, mut handle) = tower_test::mock::pair::<http::Request<Body>, http::Response<Body>>();
+        let (service, mut handle) =
+            tower_test::mock::pair::<http::Request<Body>, http::Response<Body>>();
         tokio::spawn(async move {
             while let Some((request, answer)) = handle.next_request().await {
                 let (code, body) = reply(request.method().as_str());
@@ -244,17 +313,29 @@ mod tests {
                 answer.send_response(http::Response::builder().status(code).body(body).unwrap());
             }
         });
-        Cluster::from_client(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10))
+        Cluster::from_client(
+            kube::Client::new(service, "shop"),
+            "shop",
+            Duration::from_secs(10),
+        )
     }
 
     #[test]
     fn a_lease_expires_some_time_after_its_last_renewal() {
         let at = |text: &str| text.parse::<Timestamp>().unwrap();
-        let lease = stored(json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 30}}));
+        let lease = stored(json!({
+            "spec": {"renewTime": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 30},
+        }));
         assert!(!has_expired(&lease, at("2026-01-01T00:00:30Z")));
         assert!(has_expired(&lease, at("2026-01-01T00:00:31Z")));
-        assert!(has_expired(&lease, at("2025-12-31T00:00:00Z")), "a wrong clock does not lock for a day");
-        assert!(!has_expired(&stored(json!({"spec": {}})), at("2026-01-01T00:00:31Z")));
+        assert!(
+            has_expired(&lease, at("2025-12-31T00:00:00Z")),
+            "a wrong clock does not lock for a day"
+        );
+        assert!(!has_expired(
+            &stored(json!({"spec": {}})),
+            at("2026-01-01T00:00:31Z")
+        ));
     }
 
     #[test]
@@ -262,12 +343,23 @@ mod tests {
         let now = Timestamp::UNIX_EPOCH;
         let held_by = |process: Option<String>| {
             let annotations = process.map(|process| json!({PROCESS_ANNOTATION: process}));
-            stored(json!({"metadata": {"annotations": annotations}, "spec": spec("me@here pid 1", now)}))
+            stored(json!({
+                "metadata": {"annotations": annotations},
+                "spec": spec("me@here pid 1", now),
+            }))
         };
-        assert!(!is_released(&held_by(None)), "user names and process IDs are reused, so they prove nothing");
-        let Some(identity) = process::current_identity() else { return };
+        assert!(
+            !is_released(&held_by(None)),
+            "user names and process IDs are reused, so they prove nothing"
+        );
+        let Some(identity) = process::current_identity() else {
+            return;
+        };
         assert!(!is_released(&held_by(Some(identity.clone()))));
-        assert!(is_released(&held_by(Some(identity + "9"))), "the process ID was reused");
+        assert!(
+            is_released(&held_by(Some(identity + "9"))),
+            "the process ID was reused"
+        );
     }
 
     #[tokio::test]
@@ -278,13 +370,25 @@ mod tests {
             let cluster = mock_cluster(move |method| {
                 let at = counter.fetch_add(1, Relaxed);
                 match method {
-                    "POST" if at < 2 * vanishes => (409, r#"{"kind": "Status", "message": "there is one"}"#),
+                    "POST" if at < 2 * vanishes => {
+                        (409, r#"{"kind": "Status", "message": "there is one"}"#)
+                    }
                     "POST" => (201, r#"{"metadata": {"resourceVersion": "7"}}"#),
                     _ => (404, r#"{"kind": "Status", "message": "not found"}"#),
                 }
             });
-            let taken = Lease::acquire(&cluster, &storage(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
-            assert_eq!(taken.map(|lease| lease.version).ok(), (vanishes == 1).then(|| "7".to_owned()));
+            let taken = Lease::acquire(
+                &cluster,
+                &storage(),
+                "me",
+                Timestamp::UNIX_EPOCH,
+                TakeOver::No,
+            )
+            .await;
+            assert_eq!(
+                taken.map(|lease| lease.version).ok(),
+                (vanishes == 1).then(|| "7".to_owned())
+            );
             assert_eq!(request_count.load(Relaxed), requests);
         }
     }
@@ -303,17 +407,31 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_the_same_user_has_taken_over_is_noticed() {
         const LEASE: &str = r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "2026-01-01T00:00:00.000002Z"}}"#;
-        for (acquired, still_held) in [("2026-01-01T00:00:00.000002Z", true), ("2026-01-01T00:00:00.000001Z", false)] {
-            let cluster = mock_cluster(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
+        for (acquired, still_held) in [
+            ("2026-01-01T00:00:00.000002Z", true),
+            ("2026-01-01T00:00:00.000001Z", false),
+        ] {
+            let cluster = mock_cluster(|method| {
+                if method == "PATCH" {
+                    OUTDATED
+                } else {
+                    (200, LEASE)
+                }
+            });
             let mut lease = held_since(acquired);
-            assert_eq!(lease.confirm(&cluster, || Timestamp::UNIX_EPOCH).await.is_ok(), still_held);
+            assert_eq!(
+                lease
+                    .confirm(&cluster, || Timestamp::UNIX_EPOCH)
+                    .await
+                    .is_ok(),
+                still_held
+            );
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_expired_lease_is_watched_before_it_is_taken_over() {
-        const LEASE: &str =
-            r#"{"spec": {"holderIdentity": "other", "renewTime": "1969-01-01T00:00:00Z", "leaseDurationSeconds": 30}}"#;
+        const LEASE: &str = r#"{"spec": {"holderIdentity": "other", "renewTime": "1969-01-01T00:00:00Z", "leaseDurationSeconds": 30}}"#;
         for (renewed, free) in [(false, true), (true, false)] {
             let cluster = mock_cluster(move |method| match method {
                 "POST" => (409, "{}"),
@@ -321,13 +439,23 @@ mod tests {
                 _ => (200, LEASE),
             });
             let began = Instant::now();
-            let taken = Lease::acquire(&cluster, &storage(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
+            let taken = Lease::acquire(
+                &cluster,
+                &storage(),
+                "me",
+                Timestamp::UNIX_EPOCH,
+                TakeOver::No,
+            )
+            .await;
             assert_eq!((taken.is_ok(), began.elapsed()), (free, LEASE_DURATION));
         }
     }
 
     #[test]
     fn times_have_six_digits() {
-        assert_eq!(spec("me", "2026-01-01T00:00:00Z".parse().unwrap())["renewTime"], "2026-01-01T00:00:00.000000Z");
+        assert_eq!(
+            spec("me", "2026-01-01T00:00:00Z".parse().unwrap())["renewTime"],
+            "2026-01-01T00:00:00.000000Z"
+        );
     }
 }

@@ -1,8 +1,9 @@
 //! The write-ahead log of runs.
 //!
-//! A run is stored in a `ConfigMap` next to its StatefulSet or in a namespace for journals, so that anyone can resume it from any machine, and in a local file, which is
-//! written first. A Lease per StatefulSet is the lock. With `--journal local` there is only the file. Before a new run starts, both places
-//! are searched for unfinished runs.
+//! A run is stored in a `ConfigMap` next to its StatefulSet or in a namespace for journals, so that
+//! anyone can resume it from any machine, and in a local file, which is written first. A Lease per
+//! StatefulSet is the lock. With `--journal local` there is only the file. Before a new run starts,
+//! both places are searched for unfinished runs.
 
 mod disk;
 mod journals;
@@ -30,12 +31,16 @@ const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 const MANAGER: &str = "kubectl-stateful";
 
 /// Records the events of a run before it continues.
-#[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
+#[expect(
+    async_fn_in_trait,
+    reason = "everything runs on one thread, so that no future has to be Send"
+)]
 pub trait Journal {
     /// Appends events: all of them or none.
     ///
     /// # Errors
-    /// If they may not have been written, or if another process writes this journal. Then the run must stop.
+    /// If they may not have been written, or if another process writes this journal. Then the run
+    /// must stop.
     async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError>;
 
     /// Renews the lock.
@@ -44,7 +49,8 @@ pub trait Journal {
     /// If another process has taken over.
     async fn renew_lock(&mut self) -> Result<(), JournalError>;
 
-    /// Proves with a conditional write that this process still holds the lock. [`Self::append`] does the same when a step begins.
+    /// Proves with a conditional write that this process still holds the lock. [`Self::append`]
+    /// does the same when a step begins.
     ///
     /// # Errors
     /// If another process has taken over, or if the lock holder cannot be determined.
@@ -83,11 +89,21 @@ pub enum JournalError {
     },
 }
 
-/// Reads a stored run, and checks that it is the run `id` of this StatefulSet. Nothing else makes a [`Run`] from stored text.
-fn read_run(workload: &WorkloadRef, id: &str, plan: &str, entries: &str) -> Result<Run, Unreadable> {
+/// Reads a stored run, and checks that it is the run `id` of this StatefulSet. Nothing else makes a
+/// [`Run`] from stored text.
+fn read_run(
+    workload: &WorkloadRef,
+    id: &str,
+    plan: &str,
+    entries: &str,
+) -> Result<Run, Unreadable> {
     let run = Run::read(plan, entries)?;
     if run.plan.workload != *workload || run.plan.id.0 != id {
-        let WorkloadRef { namespace, name, uid } = &run.plan.workload;
+        let WorkloadRef {
+            namespace,
+            name,
+            uid,
+        } = &run.plan.workload;
         return Err(Unreadable::Invalid(format!(
             "it has run {} of statefulset/{name} in {namespace} (uid {uid})",
             run.plan.id

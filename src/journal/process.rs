@@ -1,10 +1,11 @@
-//! Identifies a process uniquely. User names, host names and process IDs are reused, in containers even at the same time.
+//! Identifies a process uniquely. User names, host names and process IDs are reused, in containers
+//! even at the same time.
 
 use std::fs;
 use std::path::Path;
 
-/// Identifies this process by boot ID, PID namespace, PID and start time. `None` if the system does not have
-/// this information.
+/// Identifies this process by boot ID, PID namespace, PID and start time. `None` if the system does
+/// not have this information.
 pub(super) fn current_identity() -> Option<String> {
     let pid = std::process::id().to_string();
     // `/proc` may belong to another PID namespace.
@@ -14,9 +15,12 @@ pub(super) fn current_identity() -> Option<String> {
     Some(format!("{scope} {pid} {}", start_time(&stat)?))
 }
 
-/// Whether a process has certainly ended. This is unknown for processes of other machines or PID namespaces.
+/// Whether a process has certainly ended. This is unknown for processes of other machines or PID
+/// namespaces.
 pub(super) fn has_ended(process: &str) -> bool {
-    let Some((scope, pid, start)) = parse_identity(process) else { return false };
+    let Some((scope, pid, start)) = parse_identity(process) else {
+        return false;
+    };
     // If /proc hides PID 1 (hidepid), other processes may be hidden as well.
     if pid_scope().as_deref() != Some(scope) || !Path::new("/proc/1").exists() {
         return false;
@@ -31,7 +35,9 @@ pub(super) fn has_ended(process: &str) -> bool {
 fn parse_identity(process: &str) -> Option<(&str, &str, &str)> {
     let (rest, start) = process.rsplit_once(' ')?;
     let (scope, pid) = rest.rsplit_once(' ')?;
-    pid.bytes().all(|byte| byte.is_ascii_digit()).then_some((scope, pid, start))
+    pid.bytes()
+        .all(|byte| byte.is_ascii_digit())
+        .then_some((scope, pid, start))
 }
 
 fn pid_scope() -> Option<String> {
@@ -40,7 +46,8 @@ fn pid_scope() -> Option<String> {
     Some(format!("{} {}", boot.trim(), pid_namespace.display()))
 }
 
-/// The start time of a process, in clock ticks. The preceding `comm` field may contain spaces and parentheses.
+/// The start time of a process, in clock ticks. The preceding `comm` field may contain spaces and
+/// parentheses.
 fn start_time(stat: &str) -> Option<&str> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(19)
 }
@@ -52,13 +59,27 @@ mod tests {
     #[test]
     fn only_a_process_of_this_boot_and_namespace_is_known_to_have_ended() {
         // Other systems do not have this information.
-        let Some(identity) = current_identity() else { return };
+        let Some(identity) = current_identity() else {
+            return;
+        };
         assert!(!has_ended(&identity), "{identity}");
         let (scope, pid, start) = parse_identity(&identity).unwrap();
-        assert!(has_ended(&format!("{scope} 4194305 {start}")), "no process has this number");
-        assert!(has_ended(&format!("{scope} {pid} 1{start}")), "another process has its number now");
-        assert!(!has_ended(&format!("another {scope} 4194305 {start}")), "another boot of the machine");
-        assert!(!has_ended(&format!("{scope}x 4194305 {start}")), "another container on this machine");
+        assert!(
+            has_ended(&format!("{scope} 4194305 {start}")),
+            "no process has this number"
+        );
+        assert!(
+            has_ended(&format!("{scope} {pid} 1{start}")),
+            "another process has its number now"
+        );
+        assert!(
+            !has_ended(&format!("another {scope} 4194305 {start}")),
+            "another boot of the machine"
+        );
+        assert!(
+            !has_ended(&format!("{scope}x 4194305 {start}")),
+            "another container on this machine"
+        );
         for unknown in ["", "x", "me@here pid 4194305"] {
             assert!(!has_ended(unknown), "{unknown}");
         }

@@ -20,7 +20,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The open journal of one run. Only the holder of the lock writes it, and each write is conditional on the `resourceVersion`.
+/// The open journal of one run. Only the holder of the lock writes it, and each write is
+/// conditional on the `resourceVersion`.
 pub struct RunJournal<'c> {
     run: Run,
     file: File,
@@ -49,7 +50,14 @@ impl<'c> RunJournal<'c> {
         author: String,
         now: fn() -> Timestamp,
     ) -> Self {
-        Self { run, file, _lock: lock, remote, author, now }
+        Self {
+            run,
+            file,
+            _lock: lock,
+            remote,
+            author,
+            now,
+        }
     }
 
     /// Returns the run with all entries so far.
@@ -68,15 +76,27 @@ impl<'c> RunJournal<'c> {
 impl Journal for RunJournal<'_> {
     async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
         let at = (self.now)();
-        let begins = events.iter().any(|event| matches!(event, JournalEvent::Began { .. }));
-        let new: Vec<JournalEntry> =
-            events.into_iter().map(|event| JournalEntry { at, author: self.author.clone(), event }).collect();
+        let begins = events
+            .iter()
+            .any(|event| matches!(event, JournalEvent::Began { .. }));
+        let new: Vec<JournalEntry> = events
+            .into_iter()
+            .map(|event| JournalEntry {
+                at,
+                author: self.author.clone(),
+                event,
+            })
+            .collect();
         disk::append(&mut self.file, &self.run, &new)?;
         let before = serialize_entries(&self.run.entries);
         self.run.entries.extend(new);
         let after = serialize_entries(&self.run.entries);
         match &mut self.remote {
-            Some(remote) => remote.write((&before, &after), begins.then_some(self.now)).await,
+            Some(remote) => {
+                remote
+                    .write((&before, &after), begins.then_some(self.now))
+                    .await
+            }
             None => Ok(()),
         }
     }
@@ -97,11 +117,25 @@ impl Journal for RunJournal<'_> {
 }
 
 impl Remote<'_> {
-    /// Writes the entries, retrying while the outcome is unknown. If `confirm` is set, also renews the Lease.
-    async fn write(&mut self, entries: (&str, &str), confirm: Option<fn() -> Timestamp>) -> Result<(), JournalError> {
-        let Self { cluster, configmaps, name, version, lease } = self;
-        let written = retry_while_outcome_unknown(async || write(configmaps, name, version, entries).await);
-        let Some(now) = confirm else { return written.await };
+    /// Writes the entries, retrying while the outcome is unknown. If `confirm` is set, also renews
+    /// the Lease.
+    async fn write(
+        &mut self,
+        entries: (&str, &str),
+        confirm: Option<fn() -> Timestamp>,
+    ) -> Result<(), JournalError> {
+        let Self {
+            cluster,
+            configmaps,
+            name,
+            version,
+            lease,
+        } = self;
+        let written =
+            retry_while_outcome_unknown(async || write(configmaps, name, version, entries).await);
+        let Some(now) = confirm else {
+            return written.await;
+        };
         // Database clients may be blocked during this step, so send both requests concurrently.
         let (written, held) = tokio::join!(written, lease.confirm(cluster, now));
         held.and(written)
@@ -115,7 +149,9 @@ pub(super) async fn retry_while_outcome_unknown(
     let began = Instant::now();
     loop {
         match write().await {
-            Err(JournalError::Cluster(error)) if error.is_outcome_unknown() && began.elapsed() <= RETRY_TIMEOUT => {
+            Err(JournalError::Cluster(error))
+                if error.is_outcome_unknown() && began.elapsed() <= RETRY_TIMEOUT =>
+            {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             done => return done,
@@ -134,7 +170,9 @@ async fn write(
         let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": after}});
         let found = match configmaps.patch(name, &patch).await {
             // The conflict may come from our previous attempt, if its response was lost.
-            Err(ClusterError::Outdated(_)) => configmaps.get(name).await.map_err(JournalError::Cluster)?,
+            Err(ClusterError::Outdated(_)) => {
+                configmaps.get(name).await.map_err(JournalError::Cluster)?
+            }
             written => written.map_err(JournalError::Cluster)?,
         };
         let entries = found.value("entries");

@@ -17,7 +17,11 @@ pub(super) struct Storage {
 impl Storage {
     /// Stores them beside the StatefulSet, or in another namespace.
     pub(super) fn of(workload: &WorkloadRef, other: Option<&Namespace>) -> Self {
-        let WorkloadRef { namespace, name, uid } = workload;
+        let WorkloadRef {
+            namespace,
+            name,
+            uid,
+        } = workload;
         match other.filter(|other| *other != namespace) {
             // Kubernetes deletes an object whose owner is in another namespace.
             Some(other) => Self {
@@ -28,7 +32,12 @@ impl Storage {
             None => Self {
                 namespace: namespace.clone(),
                 name: format!("kubectl-stateful.{name}"),
-                owners: json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid}]),
+                owners: json!([{
+                    "apiVersion": "apps/v1",
+                    "kind": "StatefulSet",
+                    "name": name,
+                    "uid": uid,
+                }]),
             },
         }
     }

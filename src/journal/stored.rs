@@ -6,7 +6,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 
 use super::storage::Storage;
 use super::{
-    JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, read_run,
+    JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL,
+    disk, read_run,
 };
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
@@ -23,7 +24,8 @@ pub struct StoredRun {
     pub workload: WorkloadRef,
     /// The `ConfigMap`'s uid.
     pub(super) uid: Option<String>,
-    /// When it was created, in seconds of Unix time: by the clock of the API server, since those of laptops differ.
+    /// When it was created, in seconds of Unix time: by the clock of the API server, since those of
+    /// laptops differ.
     created: Option<i64>,
 }
 
@@ -39,7 +41,10 @@ pub struct StoredRuns {
 impl StoredRuns {
     /// The newest run that is unfinished or cannot be read.
     pub fn unfinished(&self) -> Option<&StoredRun> {
-        self.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
+        self.runs
+            .iter()
+            .rev()
+            .find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
     }
 
     /// The newest promotion that was not undone.
@@ -49,29 +54,42 @@ impl StoredRuns {
 
     /// The member that the newest promotion may have made the primary.
     pub fn last_promoted(&self) -> Option<&PodName> {
-        let run = self.promotions().rfind(|run| run.has_started_point_of_no_return())?;
+        let run = self
+            .promotions()
+            .rfind(|run| run.has_started_point_of_no_return())?;
         run.plan.goal.new_primary()
     }
 
     /// The newest promotion that has fenced a member.
     pub fn last_fencing(&self) -> Option<&Run> {
         self.promotions().rfind(|run| {
-            run.plan.steps().any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }))
+            run.plan
+                .steps()
+                .any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }))
         })
     }
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
-        let counts =
-            |run: &&Run| run.plan.goal.new_primary().is_some() && !matches!(run.status(), RunStatus::Undone { .. });
+        let counts = |run: &&Run| {
+            run.plan.goal.new_primary().is_some()
+                && !matches!(run.status(), RunStatus::Undone { .. })
+        };
         self.readable().filter(counts)
     }
 
-    /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
-    /// leftovers of the run before it, so that run is returned if there is one.
+    /// The newest promotion, if it was abandoned after it had changed something. A repair that is
+    /// abandoned has not removed the leftovers of the run before it, so that run is returned if
+    /// there is one.
     pub fn abandoned_promotion(&self) -> Option<&Run> {
         let is_repair = |run: &&Run| matches!(run.plan.goal, Goal::Promote { from: None, .. });
-        let abandoned = || self.promotions().rev().take_while(|run| run.status() == RunStatus::Abandoned);
-        let with_changes = abandoned().find(|run| !is_repair(run)).filter(|run| run.changes().next().is_some());
+        let abandoned = || {
+            self.promotions()
+                .rev()
+                .take_while(|run| run.status() == RunStatus::Abandoned)
+        };
+        let with_changes = abandoned()
+            .find(|run| !is_repair(run))
+            .filter(|run| run.changes().next().is_some());
         with_changes.or_else(|| abandoned().next().filter(is_repair))
     }
 
@@ -82,28 +100,45 @@ impl StoredRuns {
 
     /// Combines the runs of the StatefulSets of one database.
     pub(super) fn merged(parts: Vec<Self>) -> Self {
-        let cluster_unreadable = parts.first().and_then(|part| part.cluster_unreadable.clone());
+        let cluster_unreadable = parts
+            .first()
+            .and_then(|part| part.cluster_unreadable.clone());
         let mut runs: Vec<StoredRun> = parts.into_iter().flat_map(|part| part.runs).collect();
         runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
-        Self { runs, cluster_unreadable }
+        Self {
+            runs,
+            cluster_unreadable,
+        }
     }
 
-    fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
+    fn of(
+        configmaps: Vec<StoredRun>,
+        files: Vec<StoredRun>,
+        cluster_unreadable: Option<String>,
+    ) -> Self {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
         runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
         let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
-        let undos: Vec<Run> = runs.iter().flat_map(|stored| &stored.run).filter(is_undo).cloned().collect();
+        let undos: Vec<Run> = runs
+            .iter()
+            .flat_map(|stored| &stored.run)
+            .filter(is_undo)
+            .cloned()
+            .collect();
         for run in runs.iter_mut().flat_map(|stored| &mut stored.run) {
             for undo in &undos {
                 run.apply_undo(undo);
             }
         }
-        Self { runs, cluster_unreadable }
+        Self {
+            runs,
+            cluster_unreadable,
+        }
     }
 }
 
-/// Reads the runs of StatefulSets of one namespace, in the cluster and on this machine, with one request. `other` is the namespace for
-/// journals, if there is one.
+/// Reads the runs of StatefulSets of one namespace, in the cluster and on this machine, with one
+/// request. `other` is the namespace for journals, if there is one.
 ///
 /// # Errors
 /// If they cannot be listed. Runs that cannot be read are returned with the reason.
@@ -113,7 +148,9 @@ pub async fn list_runs(
     other: Option<&Namespace>,
     location: JournalLocation,
 ) -> Result<Vec<StoredRuns>, JournalError> {
-    let Some(first) = workloads.first() else { return Ok(Vec::new()) };
+    let Some(first) = workloads.first() else {
+        return Ok(Vec::new());
+    };
     let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(&first.namespace));
     let (configmaps, unreadable) = match api.list_labelled(MANAGED_BY, MANAGER).await {
         Ok(configmaps) => (configmaps, None),
@@ -124,34 +161,65 @@ pub async fn list_runs(
     };
     let runs_of = |workload: &WorkloadRef| {
         let storage = Storage::of(workload, other);
-        let own = configmaps.iter().filter(|one| one.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str()));
+        let own = configmaps
+            .iter()
+            .filter(|one| one.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str()));
         let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
-        let in_cluster = own.chain(runs_of_predecessors(&configmaps, workload, &storage)).collect();
+        let in_cluster = own
+            .chain(runs_of_predecessors(&configmaps, workload, &storage))
+            .collect();
         Ok(StoredRuns::of(
             in_cluster,
-            disk::runs(workload)?.into_iter().map(|run| local_run(workload, run)).collect(),
+            disk::runs(workload)?
+                .into_iter()
+                .map(|run| local_run(workload, run))
+                .collect(),
             unreadable.clone(),
         ))
     };
     workloads.iter().map(runs_of).collect()
 }
 
-/// The runs of earlier StatefulSets of the same name that count for this one: the history that a recreation has passed on, and an
-/// unfinished recreation.
-fn runs_of_predecessors(configmaps: &[Stored<ConfigMap>], workload: &WorkloadRef, storage: &Storage) -> Vec<StoredRun> {
+/// The runs of earlier StatefulSets of the same name that count for this one: the history that a
+/// recreation has passed on, and an unfinished recreation.
+fn runs_of_predecessors(
+    configmaps: &[Stored<ConfigMap>],
+    workload: &WorkloadRef,
+    storage: &Storage,
+) -> Vec<StoredRun> {
     let read = |configmap: &Stored<ConfigMap>| {
-        let uid = configmap.label(STATEFULSET_UID_LABEL).filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
-        let stored = parse_configmap(configmap, &WorkloadRef { uid: uid.into(), ..workload.clone() }, storage)?;
-        stored.run.is_ok().then(|| (stored, configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str())))
+        let uid = configmap
+            .label(STATEFULSET_UID_LABEL)
+            .filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
+        let stored = parse_configmap(
+            configmap,
+            &WorkloadRef {
+                uid: uid.into(),
+                ..workload.clone()
+            },
+            storage,
+        )?;
+        stored.run.is_ok().then(|| {
+            (
+                stored,
+                configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str()),
+            )
+        })
     };
-    let (passed_on, others): (Vec<_>, Vec<_>) =
-        configmaps.iter().filter_map(read).partition(|(_, is_passed_on)| *is_passed_on);
-    let mut runs = StoredRuns::of(others.into_iter().map(|(stored, _)| stored).collect(), Vec::new(), None).runs;
+    let (passed_on, others): (Vec<_>, Vec<_>) = configmaps
+        .iter()
+        .filter_map(read)
+        .partition(|(_, is_passed_on)| *is_passed_on);
+    let mut runs = StoredRuns::of(
+        others.into_iter().map(|(stored, _)| stored).collect(),
+        Vec::new(),
+        None,
+    )
+    .runs;
     runs.retain(|stored| {
-        stored
-            .run
-            .as_ref()
-            .is_ok_and(|run| run.plan.is_recreation() && run.is_unfinished() && run.has_started_point_of_no_return())
+        stored.run.as_ref().is_ok_and(|run| {
+            run.plan.is_recreation() && run.is_unfinished() && run.has_started_point_of_no_return()
+        })
     });
     runs.extend(passed_on.into_iter().map(|(stored, _)| stored));
     runs
@@ -168,10 +236,19 @@ pub async fn unfinished_recreations(
 ) -> Result<Vec<WorkloadRef>, ClusterError> {
     let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(namespace));
     let configmaps = api.list_labelled(MANAGED_BY, MANAGER).await?;
-    let plans = configmaps.iter().filter_map(|one| Run::read(one.value("plan"), "").ok());
-    let names: BTreeSet<_> = plans.filter(|run| run.plan.is_recreation()).map(|run| run.plan.workload.name).collect();
+    let plans = configmaps
+        .iter()
+        .filter_map(|one| Run::read(one.value("plan"), "").ok());
+    let names: BTreeSet<_> = plans
+        .filter(|run| run.plan.is_recreation())
+        .map(|run| run.plan.workload.name)
+        .collect();
     let deleted = names.into_iter().filter_map(|name| {
-        let absent = WorkloadRef { namespace: namespace.clone(), name, uid: Uid::default() };
+        let absent = WorkloadRef {
+            namespace: namespace.clone(),
+            name,
+            uid: Uid::default(),
+        };
         runs_of_predecessors(&configmaps, &absent, &Storage::of(&absent, other)).pop()
     });
     Ok(deleted.map(|stored| stored.workload).collect())
@@ -183,18 +260,41 @@ pub(super) fn parse_configmap(
     workload: &WorkloadRef,
     storage: &Storage,
 ) -> Option<StoredRun> {
-    let id = configmap.name().strip_prefix(&storage.name)?.strip_prefix('.')?;
+    let id = configmap
+        .name()
+        .strip_prefix(&storage.name)?
+        .strip_prefix('.')?;
     Some(StoredRun {
         id: id.to_owned(),
-        run: read_run(workload, id, configmap.value("plan"), configmap.value("entries")),
+        run: read_run(
+            workload,
+            id,
+            configmap.value("plan"),
+            configmap.value("entries"),
+        ),
         location: JournalLocation::Cluster,
         workload: workload.clone(),
         uid: Some(configmap.uid().to_owned()),
-        created: configmap.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second()),
+        created: configmap
+            .metadata
+            .creation_timestamp
+            .as_ref()
+            .map(|time| time.0.as_second()),
     })
 }
 
 fn local_run(workload: &WorkloadRef, (id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
-    let created = run.as_ref().ok().and_then(Run::opened).map(|entry| entry.at.as_second());
-    StoredRun { id, run, location: JournalLocation::Local, workload: workload.clone(), uid: None, created }
+    let created = run
+        .as_ref()
+        .ok()
+        .and_then(Run::opened)
+        .map(|entry| entry.at.as_second());
+    StoredRun {
+        id,
+        run,
+        location: JournalLocation::Local,
+        workload: workload.clone(),
+        uid: None,
+        created,
+    }
 }

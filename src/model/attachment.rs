@@ -2,7 +2,8 @@
 
 use super::{Meta, NodeName, VolumeName};
 
-/// A VolumeAttachment: a volume that a CSI driver has attached to a node, or is attaching or detaching.
+/// A VolumeAttachment: a volume that a CSI driver has attached to a node, or is attaching or
+/// detaching.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attachment {
     /// Identity. If it is terminating, the volume is being detached.

@@ -272,7 +272,8 @@ pub enum Code {
 }
 
 impl Code {
-    /// Whether it warns of a future failure. Such findings follow those about a present one of the same severity.
+    /// Whether it warns of a future failure. Such findings follow those about a present one of the
+    /// same severity.
     pub fn is_precaution(self) -> bool {
         matches!(
             self,
@@ -300,7 +301,8 @@ impl Code {
     }
 }
 
-/// Distinguishes findings of one code that have other causes or remedies. Unlike the code, it is not shown.
+/// Distinguishes findings of one code that have other causes or remedies. Unlike the code, it is
+/// not shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Variant {

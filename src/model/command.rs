@@ -1,4 +1,5 @@
-//! The commands that findings suggest. They are values: `advise` finds out what they would do, and they are printed only at the end.
+//! The commands that findings suggest. They are values: `advise` finds out what they would do, and
+//! they are printed only at the end.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -7,8 +8,8 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, Uid,
-    VolumeName, WorkloadName,
+    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName,
+    RETAINED_LABEL, Uid, VolumeName, WorkloadName,
 };
 use crate::phrase::{command, few, quantity};
 
@@ -20,7 +21,8 @@ pub struct Command {
     pub flags: Flags,
 }
 
-/// The flags of this invocation that a suggested command needs as well, as they are written in a shell, each with a leading space.
+/// The flags of this invocation that a suggested command needs as well, as they are written in a
+/// shell, each with a leading space.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Flags {
     /// For every call of kubectl.
@@ -34,7 +36,8 @@ pub struct Flags {
 pub enum Call {
     /// It changes nothing, so its arguments are only text.
     Read(Verb, String),
-    /// `kubectl exec`. A snapshot cannot show what it does in a database, so its arguments are only text, too.
+    /// `kubectl exec`. A snapshot cannot show what it does in a database, so its arguments are only
+    /// text, too.
     Exec {
         target: String,
         program: String,
@@ -62,7 +65,8 @@ pub enum Verb {
 /// A change by this plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Promotes `to`, or else the best member. If `to` is the primary already, that repairs replication.
+    /// Promotes `to`, or else the best member. If `to` is the primary already, that repairs
+    /// replication.
     Promote {
         database: WorkloadName,
         to: Option<PodName>,
@@ -96,7 +100,8 @@ pub enum Change {
     ForceDeletePod(PodName),
     /// Deletes the pods of a proxy, by their label selector.
     RestartProxy(BTreeMap<String, String>),
-    /// Creates the pod `to` from the manifest of another member, in the place of a controller that waits.
+    /// Creates the pod `to` from the manifest of another member, in the place of a controller that
+    /// waits.
     CopyPod {
         namespace: Namespace,
         from: PodName,
@@ -115,13 +120,15 @@ pub enum Change {
     DeleteClaims(Vec<ClaimName>),
     /// Sets the reclaim policy to Retain.
     RetainVolume(VolumeName),
-    /// Turns the copy of an abandoned migration into a retained volume of `claim`. `retained_for` is the value of [`RETAINED_LABEL`].
+    /// Turns the copy of an abandoned migration into a retained volume of `claim`. `retained_for`
+    /// is the value of [`RETAINED_LABEL`].
     ReleaseVolume {
         volume: VolumeName,
         claim: ClaimName,
         retained_for: String,
     },
-    /// Binds a fenced PV to its PVC again. It keeps the reclaim policy Retain: with Delete, it would be erased while it is still Released.
+    /// Binds a fenced PV to its PVC again. It keeps the reclaim policy Retain: with Delete, it
+    /// would be erased while it is still Released.
     UnfenceVolume {
         volume: VolumeName,
         claim: ClaimName,
@@ -185,20 +192,33 @@ impl Command {
 
 impl From<Call> for Command {
     fn from(call: Call) -> Self {
-        Self { calls: vec![call], flags: Flags::default() }
+        Self {
+            calls: vec![call],
+            flags: Flags::default(),
+        }
     }
 }
 
 /// Runs several commands in turn.
 impl FromIterator<Self> for Command {
     fn from_iter<I: IntoIterator<Item = Self>>(commands: I) -> Self {
-        Self { calls: commands.into_iter().flat_map(|command| command.calls).collect(), flags: Flags::default() }
+        Self {
+            calls: commands
+                .into_iter()
+                .flat_map(|command| command.calls)
+                .collect(),
+            flags: Flags::default(),
+        }
     }
 }
 
 impl Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.calls.iter().map(|call| call.line(&self.flags)).format(" && ").fmt(f)
+        self.calls
+            .iter()
+            .map(|call| call.line(&self.flags))
+            .format(" && ")
+            .fmt(f)
     }
 }
 
@@ -216,12 +236,22 @@ impl Call {
                 format!("kubectl {verb} {rest}{connection}{plugin}")
             }
             Self::Read(verb, rest) => format!("kubectl {verb} {rest}{connection}"),
-            Self::Exec { target, program } => format!("kubectl exec {target}{connection} -- {program}"),
+            Self::Exec { target, program } => {
+                format!("kubectl exec {target}{connection} -- {program}")
+            }
             Self::Plugin(namespace, request) => {
-                format!("kubectl stateful {}{}{connection}{plugin}", request.arguments(), scope(namespace))
+                format!(
+                    "kubectl stateful {}{}{connection}{plugin}",
+                    request.arguments(),
+                    scope(namespace)
+                )
             }
             Self::Change(namespace, change) => {
-                let scope = if change.is_namespaced() { scope(namespace) } else { String::new() };
+                let scope = if change.is_namespaced() {
+                    scope(namespace)
+                } else {
+                    String::new()
+                };
                 format!("kubectl {}{scope}{connection}", change.arguments())
             }
         }
@@ -247,17 +277,35 @@ impl Request {
     fn arguments(&self) -> String {
         match self {
             Self::Promote { database, to: None } => command("promote {}", &[database]),
-            Self::Promote { database, to: Some(to) } => command("promote {} --to {}", &[database, to]),
+            Self::Promote {
+                database,
+                to: Some(to),
+            } => command("promote {} --to {}", &[database, to]),
             Self::Failover(database) => command("promote {} --failover", &[database]),
             Self::Migrate(pod) => command("migrate {}", &[pod]),
             Self::Rebuild(pod) => command("rebuild {}", &[pod]),
             Self::Cleanup(set) => command("cleanup {}", &[set]),
-            Self::Resize { set, bytes, template: None } => command("resize {} --size {}", &[set, &quantity(*bytes)]),
-            Self::Resize { set, bytes, template: Some(template) } => {
-                command("resize {} --size {} --pvc {}", &[set, &quantity(*bytes), template])
-            }
-            Self::Rollout { set, revision: None } => command("rollout {}", &[set]),
-            Self::Rollout { set, revision: Some(revision) } => command("rollout {} --to-revision {}", &[set, revision]),
+            Self::Resize {
+                set,
+                bytes,
+                template: None,
+            } => command("resize {} --size {}", &[set, &quantity(*bytes)]),
+            Self::Resize {
+                set,
+                bytes,
+                template: Some(template),
+            } => command(
+                "resize {} --size {} --pvc {}",
+                &[set, &quantity(*bytes), template],
+            ),
+            Self::Rollout {
+                set,
+                revision: None,
+            } => command("rollout {}", &[set]),
+            Self::Rollout {
+                set,
+                revision: Some(revision),
+            } => command("rollout {} --to-revision {}", &[set, revision]),
             Self::HoldRollout(set) => command("rollout {} --hold", &[set]),
             Self::Resume(set) => command("resume {}", &[set]),
             Self::Undo(set) => command("undo {}", &[set]),
@@ -266,15 +314,25 @@ impl Request {
 
     fn action(&self) -> String {
         match self {
-            Self::Promote { to: None, .. } => "make the member with the newest data the primary".to_owned(),
+            Self::Promote { to: None, .. } => {
+                "make the member with the newest data the primary".to_owned()
+            }
             Self::Promote { to: Some(to), .. } => format!("make all members follow {to}"),
             Self::Failover(_) => "fail over".to_owned(),
             Self::Migrate(pod) => format!("move {pod} to another node"),
             Self::Rebuild(pod) => format!("re-clone {pod}"),
             Self::Cleanup(set) => format!("clean up after the migrations of {set}"),
-            Self::Resize { set, bytes, .. } => format!("resize the volumes of {set} to {}", quantity(*bytes)),
-            Self::Rollout { set, revision: None } => format!("continue the rollout of {set}"),
-            Self::Rollout { set, revision: Some(revision) } => format!("return {set} to revision {revision}"),
+            Self::Resize { set, bytes, .. } => {
+                format!("resize the volumes of {set} to {}", quantity(*bytes))
+            }
+            Self::Rollout {
+                set,
+                revision: None,
+            } => format!("continue the rollout of {set}"),
+            Self::Rollout {
+                set,
+                revision: Some(revision),
+            } => format!("return {set} to revision {revision}"),
             Self::HoldRollout(set) => format!("hold the rollout of {set}"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),
@@ -300,30 +358,62 @@ impl Change {
     fn arguments(&self) -> String {
         let pair = |(key, value): (&String, &String)| command("{}={}", &[key, value]);
         let patch = |kind: &str, name: &dyn Display, json: &str| {
-            format!("patch {kind} {} --type merge -p '{json}'", command("{}", &[name]))
+            format!(
+                "patch {kind} {} --type merge -p '{json}'",
+                command("{}", &[name])
+            )
         };
-        let retain =
-            |field: &str| format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#);
+        let retain = |field: &str| {
+            format!(
+                r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#
+            )
+        };
         match self {
             Self::DeletePod(pod) => command("delete pod {}", &[pod]),
-            Self::RestartProxy(selector) => format!("delete pods -l {}", selector.iter().map(pair).join(",")),
+            Self::RestartProxy(selector) => {
+                format!("delete pods -l {}", selector.iter().map(pair).join(","))
+            }
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
-            Self::CopyPod { namespace, from, to, ordinal } => command(
+            Self::CopyPod {
+                namespace,
+                from,
+                to,
+                ordinal,
+            } => command(
                 r#"get pod {} -n {} -o yaml | sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; s/(pod-index:).*/\1 "{}"/' | kubectl create -f -"#,
                 &[from, namespace, from, to, ordinal],
             ),
             Self::LabelPod { pod, labels } => {
-                format!("label pod {} {} --overwrite", command("{}", &[pod]), labels.iter().map(pair).join(" "))
+                format!(
+                    "label pod {} {} --overwrite",
+                    command("{}", &[pod]),
+                    labels.iter().map(pair).join(" ")
+                )
             }
-            Self::DeleteHelpers { run, with_claims: false } => command("delete pods -l {}={}", &[&HELPER_LABEL, run]),
-            Self::DeleteHelpers { run, with_claims: true } => {
-                command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, run])
-            }
+            Self::DeleteHelpers {
+                run,
+                with_claims: false,
+            } => command("delete pods -l {}={}", &[&HELPER_LABEL, run]),
+            Self::DeleteHelpers {
+                run,
+                with_claims: true,
+            } => command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, run]),
             Self::DeleteClaims(claims) => {
-                format!("delete pvc {}", claims.iter().map(|claim| command("{}", &[claim])).join(" "))
+                format!(
+                    "delete pvc {}",
+                    claims.iter().map(|claim| command("{}", &[claim])).join(" ")
+                )
             }
-            Self::RetainVolume(volume) => patch("pv", volume, r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#),
-            Self::ReleaseVolume { volume, claim, retained_for } => {
+            Self::RetainVolume(volume) => patch(
+                "pv",
+                volume,
+                r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#,
+            ),
+            Self::ReleaseVolume {
+                volume,
+                claim,
+                retained_for,
+            } => {
                 let json = serde_json::json!({
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained_for}},
                     "spec": {"claimRef": {"name": claim, "uid": "released"}},
@@ -331,37 +421,56 @@ impl Change {
                 patch("pv", volume, &json.to_string())
             }
             Self::UnfenceVolume { volume, claim, uid } => {
-                let json = serde_json::json!({"metadata": {"labels": {FENCE_LABEL: null}}, "spec": {"claimRef": {"name": claim, "uid": uid}}});
+                let json = serde_json::json!({
+                    "metadata": {"labels": {FENCE_LABEL: null}},
+                    "spec": {"claimRef": {"name": claim, "uid": uid}},
+                });
                 patch("pv", volume, &json.to_string())
             }
             Self::DeleteAttachment(name) => command("delete volumeattachment {}", &[name]),
             Self::Uncordon(node) => command("uncordon {}", &[node]),
-            Self::MarkOutOfService(node) => {
-                command("taint nodes {} {}=nodeshutdown:NoExecute", &[node, &OUT_OF_SERVICE_TAINT])
-            }
-            Self::ReturnToService(node) => command("taint nodes {} {}:NoExecute-", &[node, &OUT_OF_SERVICE_TAINT]),
+            Self::MarkOutOfService(node) => command(
+                "taint nodes {} {}=nodeshutdown:NoExecute",
+                &[node, &OUT_OF_SERVICE_TAINT],
+            ),
+            Self::ReturnToService(node) => command(
+                "taint nodes {} {}:NoExecute-",
+                &[node, &OUT_OF_SERVICE_TAINT],
+            ),
             Self::RemoveTaint { node, key } => command("taint nodes {} {}-", &[node, key]),
-            Self::Scale { set, replicas } => command("scale statefulset {} --replicas {}", &[set, replicas]),
+            Self::Scale { set, replicas } => {
+                command("scale statefulset {} --replicas {}", &[set, replicas])
+            }
             Self::RetainWhenScaled(set) => patch("statefulset", set, &retain("whenScaled")),
             Self::RetainWhenDeleted(set) => patch("statefulset", set, &retain("whenDeleted")),
-            Self::RemovePartition(set) => {
-                patch("statefulset", set, r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#)
-            }
+            Self::RemovePartition(set) => patch(
+                "statefulset",
+                set,
+                r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#,
+            ),
             Self::Select { service, labels } => {
                 let entry = |(key, value): (&String, &Option<String>)| match value {
                     Some(value) => command(r#""{}":"{}""#, &[key, value]),
                     None => command(r#""{}":null"#, &[key]),
                 };
                 let selector = labels.iter().map(entry).join(",");
-                patch("service", service, &format!(r#"{{"spec":{{"selector":{{{selector}}}}}}}"#))
+                patch(
+                    "service",
+                    service,
+                    &format!(r#"{{"spec":{{"selector":{{{selector}}}}}}}"#),
+                )
             }
             Self::CreatePdb { name, selector } => {
                 let selector = selector.iter().map(pair).join(",");
-                format!("create pdb {} --selector={selector} --max-unavailable=1", command("{}", &[name]))
+                format!(
+                    "create pdb {} --selector={selector} --max-unavailable=1",
+                    command("{}", &[name])
+                )
             }
-            Self::PauseScaledObject(name) => {
-                command("annotate scaledobject {} autoscaling.keda.sh/paused=true", &[name])
-            }
+            Self::PauseScaledObject(name) => command(
+                "annotate scaledobject {} autoscaling.keda.sh/paused=true",
+                &[name],
+            ),
         }
     }
 
@@ -371,16 +480,24 @@ impl Change {
             Self::RestartProxy(_) => "restart the proxy".to_owned(),
             Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),
-            Self::DeleteHelpers { with_claims: false, .. } => "delete the helper pods".to_owned(),
-            Self::DeleteHelpers { with_claims: true, .. } => "delete the helper pods and their PVCs".to_owned(),
+            Self::DeleteHelpers {
+                with_claims: false, ..
+            } => "delete the helper pods".to_owned(),
+            Self::DeleteHelpers {
+                with_claims: true, ..
+            } => "delete the helper pods and their PVCs".to_owned(),
             Self::DeleteClaims(claims) => format!("delete {}", few(claims)),
-            Self::RetainVolume(volume) => format!("set the reclaim policy of pv/{volume} to Retain"),
+            Self::RetainVolume(volume) => {
+                format!("set the reclaim policy of pv/{volume} to Retain")
+            }
             Self::ReleaseVolume { volume, .. } => format!("release pv/{volume}"),
             Self::UnfenceVolume { volume, .. } => format!("remove the fence from pv/{volume}"),
             Self::DeleteAttachment(_) => "detach the volume".to_owned(),
             Self::Uncordon(node) => format!("uncordon {node}"),
             Self::MarkOutOfService(node) => format!("mark {node} out of service"),
-            Self::ReturnToService(node) | Self::RemoveTaint { node, .. } => format!("remove the taint from {node}"),
+            Self::ReturnToService(node) | Self::RemoveTaint { node, .. } => {
+                format!("remove the taint from {node}")
+            }
             Self::Scale { set, replicas } => format!("scale {set} to {replicas}"),
             Self::RetainWhenScaled(_) => "set whenScaled to Retain".to_owned(),
             Self::RetainWhenDeleted(_) => "set whenDeleted to Retain".to_owned(),

@@ -8,8 +8,8 @@ use super::{Code, Command, PodName, Subject, Variant};
 
 /// A problem of one object, and how to fix it.
 ///
-/// Logic reads `code`, `variant`, `subject` and `member`. The texts are for people; only `evidence` and `quotes` are searched, for the messages of
-/// Kubernetes and of servers.
+/// Logic reads `code`, `variant`, `subject` and `member`. The texts are for people; only `evidence`
+/// and `quotes` are searched, for the messages of Kubernetes and of servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// Its severity, or that of its most severe consequence.
@@ -34,7 +34,8 @@ pub struct Finding {
     pub next: Option<Command>,
     /// What a person can do, if that needs a decision or manual work.
     pub options: Vec<Remedy>,
-    /// The code of the finding that explains it according to its evidence, if there is such a finding.
+    /// The code of the finding that explains it according to its evidence, if there is such a
+    /// finding.
     pub suspect: Option<Code>,
     /// The findings that explain this one; empty if it is a cause itself.
     pub caused_by: Vec<FindingRef>,
@@ -82,7 +83,12 @@ pub enum Form {
 
 impl Finding {
     /// Creates a finding without evidence, consequence and remedy.
-    pub fn new(severity: Severity, code: Code, subject: impl Into<Subject>, predicate: impl Into<String>) -> Self {
+    pub fn new(
+        severity: Severity,
+        code: Code,
+        subject: impl Into<Subject>,
+        predicate: impl Into<String>,
+    ) -> Self {
         Self {
             severity,
             code,
@@ -102,17 +108,32 @@ impl Finding {
         }
     }
 
-    /// Like [`Self::new`], with a text that does not begin with the subject: "the nodes of statefulset/db form several rings".
-    pub fn sentence(severity: Severity, code: Code, subject: impl Into<Subject>, text: impl Into<String>) -> Self {
-        Self { form: Form::Sentence, ..Self::new(severity, code, subject, text) }
+    /// Like [`Self::new`], with a text that does not begin with the subject: "the nodes of
+    /// statefulset/db form several rings".
+    pub fn sentence(
+        severity: Severity,
+        code: Code,
+        subject: impl Into<Subject>,
+        text: impl Into<String>,
+    ) -> Self {
+        Self {
+            form: Form::Sentence,
+            ..Self::new(severity, code, subject, text)
+        }
     }
 
     pub fn variant(self, variant: impl Into<Option<Variant>>) -> Self {
-        Self { variant: variant.into(), ..self }
+        Self {
+            variant: variant.into(),
+            ..self
+        }
     }
 
     pub fn qualifier(self, qualifier: impl fmt::Display) -> Self {
-        Self { qualifier: Some(qualifier.to_string()), ..self }
+        Self {
+            qualifier: Some(qualifier.to_string()),
+            ..self
+        }
     }
 
     pub fn evidence(self, evidence: impl fmt::Display) -> Self {
@@ -120,15 +141,24 @@ impl Finding {
     }
 
     pub fn optional_evidence(self, evidence: Option<impl fmt::Display>) -> Self {
-        Self { evidence: evidence.map(|evidence| evidence.to_string()), ..self }
+        Self {
+            evidence: evidence.map(|evidence| evidence.to_string()),
+            ..self
+        }
     }
 
     pub fn why(self, why: impl Into<String>) -> Self {
-        Self { why: why.into(), ..self }
+        Self {
+            why: why.into(),
+            ..self
+        }
     }
 
     pub fn next(self, command: impl Into<Option<Command>>) -> Self {
-        Self { next: command.into(), ..self }
+        Self {
+            next: command.into(),
+            ..self
+        }
     }
 
     /// Adds an option.
@@ -158,7 +188,14 @@ impl Finding {
 
     /// The evidence, and then that error, in lower case.
     pub fn reported(&self) -> String {
-        format!("{} {}", self.evidence.as_deref().unwrap_or_default().to_ascii_lowercase(), self.logged())
+        format!(
+            "{} {}",
+            self.evidence
+                .as_deref()
+                .unwrap_or_default()
+                .to_ascii_lowercase(),
+            self.logged()
+        )
     }
 
     /// Whether no other finding explains it.
@@ -168,18 +205,28 @@ impl Finding {
 
     /// The reference by which its consequences name it.
     pub fn reference(&self) -> FindingRef {
-        FindingRef { code: self.code, subject: self.subject.clone() }
+        FindingRef {
+            code: self.code,
+            subject: self.subject.clone(),
+        }
     }
 
     /// A name of its subject, with the qualifier.
     pub fn qualified(&self, name: impl fmt::Display) -> String {
-        self.qualifier.as_ref().map_or_else(|| name.to_string(), |qualifier| format!("{name} ({qualifier})"))
+        self.qualifier.as_ref().map_or_else(
+            || name.to_string(),
+            |qualifier| format!("{name} ({qualifier})"),
+        )
     }
 
     /// The sentence about this one object, in its parts.
     pub fn wording(&self) -> Wording {
         let subject = (self.form != Form::Sentence).then(|| self.qualified(&self.subject));
-        Wording { subject, predicate: self.predicate.clone(), evidence: self.evidence.clone() }
+        Wording {
+            subject,
+            predicate: self.predicate.clone(),
+            evidence: self.evidence.clone(),
+        }
     }
 
     /// The complete sentence about this one object, with the evidence.
@@ -200,14 +247,19 @@ pub struct Wording {
 impl Wording {
     /// The sentence without its evidence.
     pub fn summary(&self) -> String {
-        self.subject.as_ref().map_or_else(|| self.predicate.clone(), |subject| format!("{subject} {}", self.predicate))
+        self.subject.as_ref().map_or_else(
+            || self.predicate.clone(),
+            |subject| format!("{subject} {}", self.predicate),
+        )
     }
 }
 
 impl fmt::Display for Wording {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.summary())?;
-        self.evidence.iter().try_for_each(|evidence| write!(f, ": {evidence}"))
+        self.evidence
+            .iter()
+            .try_for_each(|evidence| write!(f, ": {evidence}"))
     }
 }
 
@@ -245,12 +297,19 @@ pub struct Remedy {
 impl Remedy {
     pub fn new(action: impl Into<String>, command: impl Into<Option<Command>>) -> Self {
         let action = action.into();
-        Self { brief: action.clone(), action, command: command.into() }
+        Self {
+            brief: action.clone(),
+            action,
+            command: command.into(),
+        }
     }
 
     /// Adds what is true only of its command: "its PVCs are kept".
     pub fn remark(self, remark: &str) -> Self {
-        Self { action: format!("{}; {remark}", self.action), ..self }
+        Self {
+            action: format!("{}; {remark}", self.action),
+            ..self
+        }
     }
 
     /// The same action with a reason in the place of its command and its remark.
@@ -260,7 +319,9 @@ impl Remedy {
 }
 
 /// The severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, strum::IntoStaticStr)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, strum::IntoStaticStr,
+)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "UPPERCASE")]

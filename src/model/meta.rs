@@ -20,8 +20,8 @@ pub struct Meta {
     pub deleting: Option<Timestamp>,
     /// Labels.
     pub labels: BTreeMap<String, String>,
-    /// Annotations of StatefulSets, Services and StorageClasses, without `kubectl.kubernetes.io/last-applied-configuration`. Those of other
-    /// objects are not kept.
+    /// Annotations of StatefulSets, Services and StorageClasses, without
+    /// `kubectl.kubernetes.io/last-applied-configuration`. Those of other objects are not kept.
     pub annotations: BTreeMap<String, String>,
     /// Its owners, including the controller.
     pub owners: Vec<OwnerReference>,
@@ -91,8 +91,13 @@ impl Selector {
 
     /// Whether the selector matches `labels`.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.expressions.iter().all(|requirement| requirement.matches(labels))
+        self.labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
+            && self
+                .expressions
+                .iter()
+                .all(|requirement| requirement.matches(labels))
     }
 }
 
@@ -100,7 +105,12 @@ impl Requirement {
     /// Whether `labels` meet the requirement. An unknown operator never matches.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         let value = labels.get(&self.key);
-        let compared = || Some((value?.parse::<i64>().ok()?, self.values.first()?.parse::<i64>().ok()?));
+        let compared = || {
+            Some((
+                value?.parse::<i64>().ok()?,
+                self.values.first()?.parse::<i64>().ok()?,
+            ))
+        };
         match self.operator.as_str() {
             "In" => value.is_some_and(|value| self.values.contains(value)),
             "NotIn" => value.is_none_or(|value| !self.values.contains(value)),

@@ -1,4 +1,5 @@
-//! The domain model. No I/O and no client; nothing here depends on how an object is stored or transmitted.
+//! The domain model. No I/O and no client; nothing here depends on how an object is stored or
+//! transmitted.
 
 mod attachment;
 mod code;
@@ -33,35 +34,46 @@ pub use finding::{Finding, FindingRef, Form, Quote, Remedy, Severity, Source, Wo
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
-    ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName, deserialize_name, is_name,
+    ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName,
+    deserialize_name, is_name,
 };
 pub use network_policy::{NetworkPolicy, Peer, PolicyRule, blocking_connection, blocking_dns};
 pub use node::{
-    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, relocation_taint_value,
+    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL,
+    relocation_taint_value,
 };
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
-pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
+pub use pod::{
+    ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name,
+    is_at,
+};
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
-pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
+pub use related_objects::{
+    AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION,
+};
 pub use revision::{Revision, is_other_program};
 pub use rules::{Allow, Rule};
 pub use scheduling::{Amounts, AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
-pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
+pub use snapshot::{
+    Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun,
+};
 pub use storage::{
-    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm, POSITION_ANNOTATION,
-    PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL,
-    StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
+    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm,
+    POSITION_ANNOTATION, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
+    RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, UNREADABLE, Volume, VolumeUsage,
+    copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{
-    Authority, Lag, Member, Recognised, Role, RoleVariable, Sessions, Slot, SyncRule, SyncState, Topology,
+    Authority, Lag, Member, Recognised, Role, RoleVariable, Sessions, Slot, SyncRule, SyncState,
+    Topology,
 };
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
-    ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind, EphemeralVolume,
-    PodManagement, PodTemplate, STRATEGY_ANNOTATION, UpdateStrategy, Workload, WorkloadStatus, image_base,
-    parse_ordinal,
+    ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind,
+    EphemeralVolume, PodManagement, PodTemplate, STRATEGY_ANNOTATION, UpdateStrategy, Workload,
+    WorkloadStatus, image_base, parse_ordinal,
 };

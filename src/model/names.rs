@@ -4,12 +4,14 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// Whether a text has the form of a name or uid in Kubernetes. Such a text is one word in a shell, no option, and one component of a
-/// path or URL.
+/// Whether a text has the form of a name or uid in Kubernetes. Such a text is one word in a shell,
+/// no option, and one component of a path or URL.
 pub fn is_name(text: &str) -> bool {
     text.len() <= 253
         && text.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
 }
 
 /// Reads a name from a journal or a snapshot. It may be empty, as in dumps without uids.
@@ -21,7 +23,9 @@ pub fn deserialize_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<St
     if text.is_empty() || is_name(&text) {
         Ok(text)
     } else {
-        Err(serde::de::Error::custom(format!("{text:?} is not a valid name")))
+        Err(serde::de::Error::custom(format!(
+            "{text:?} is not a valid name"
+        )))
     }
 }
 

@@ -1,4 +1,5 @@
-//! NetworkPolicies, and the connections that they block. What is not looked up counts as allowed: address ranges and named ports.
+//! NetworkPolicies, and the connections that they block. What is not looked up counts as allowed:
+//! address ranges and named ports.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -44,7 +45,10 @@ pub struct Peer {
 
 impl Peer {
     fn may_be_in(&self, namespace: &str) -> bool {
-        let name = self.namespaces.as_ref().and_then(|selector| selector.labels.get(NAMESPACE_LABEL));
+        let name = self
+            .namespaces
+            .as_ref()
+            .and_then(|selector| selector.labels.get(NAMESPACE_LABEL));
         name.is_none_or(|name| name == namespace)
     }
 }
@@ -56,21 +60,41 @@ impl PolicyRule {
 }
 
 /// The names of the policies of a namespace that allow no TCP connection between two of its pods.
-pub fn blocking_connection<'p>(policies: &'p [NetworkPolicy], from: &Labels, to: &Labels, port: u16) -> Vec<&'p str> {
+pub fn blocking_connection<'p>(
+    policies: &'p [NetworkPolicy],
+    from: &Labels,
+    to: &Labels,
+    port: u16,
+) -> Vec<&'p str> {
     let allows = |rule: &PolicyRule, other: &Labels| {
-        rule.has_peer(|peer| peer.may_be_in(policies[0].meta.namespace.as_str()) && peer.pods.matches(other))
-            && rule.tcp.iter().any(|ports| ports.contains(&port))
+        rule.has_peer(|peer| {
+            peer.may_be_in(policies[0].meta.namespace.as_str()) && peer.pods.matches(other)
+        }) && rule.tcp.iter().any(|ports| ports.contains(&port))
     };
-    let incoming = blocking(policies, to, |policy| policy.ingress.as_deref(), |rule| allows(rule, from));
-    let outgoing = blocking(policies, from, |policy| policy.egress.as_deref(), |rule| allows(rule, to));
+    let incoming = blocking(
+        policies,
+        to,
+        |policy| policy.ingress.as_deref(),
+        |rule| allows(rule, from),
+    );
+    let outgoing = blocking(
+        policies,
+        from,
+        |policy| policy.egress.as_deref(),
+        |rule| allows(rule, to),
+    );
     incoming.into_iter().chain(outgoing).unique().collect()
 }
 
-/// The names of the policies of a namespace that keep one of its pods from the DNS server, which runs in another one.
+/// The names of the policies of a namespace that keep one of its pods from the DNS server, which
+/// runs in another one.
 pub fn blocking_dns<'p>(policies: &'p [NetworkPolicy], pod: &Labels) -> Vec<&'p str> {
     let allows = |rule: &PolicyRule| {
         rule.has_peer(|peer| peer.namespaces.is_some())
-            && rule.udp.iter().any(|ports| DNS_PORTS.iter().any(|port| ports.contains(port)))
+            && rule
+                .udp
+                .iter()
+                .any(|ports| DNS_PORTS.iter().any(|port| ports.contains(port)))
     };
     blocking(policies, pod, |policy| policy.egress.as_deref(), allows)
 }
@@ -82,9 +106,15 @@ fn blocking<'p>(
     rules: impl Fn(&'p NetworkPolicy) -> Option<&'p [PolicyRule]>,
     allows: impl Fn(&PolicyRule) -> bool,
 ) -> Vec<&'p str> {
-    let isolating = || policies.iter().filter(|policy| policy.pods.matches(pod) && rules(policy).is_some());
+    let isolating = || {
+        policies
+            .iter()
+            .filter(|policy| policy.pods.matches(pod) && rules(policy).is_some())
+    };
     if isolating().filter_map(&rules).flatten().any(allows) {
         return Vec::new();
     }
-    isolating().map(|policy| policy.meta.name.as_str()).collect()
+    isolating()
+        .map(|policy| policy.meta.name.as_str())
+        .collect()
 }

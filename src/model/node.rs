@@ -5,21 +5,27 @@ use super::{Condition, Meta, NodeName};
 /// The label with a node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// The prefix of the taint that keeps a member off its old node during a migration. The run ID is appended, because a node has each key only
-/// once, and several members may be migrated from it at the same time.
+/// The prefix of the taint that keeps a member off its old node during a migration. The run ID is
+/// appended, because a node has each key only once, and several members may be migrated from it at
+/// the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
-/// The value of the taints of migrations, which identifies their StatefulSet even after it was recreated.
+/// The value of the taints of migrations, which identifies their StatefulSet even after it was
+/// recreated.
 pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {
     super::storage::short_hash(&format!("{namespace}.{workload}"))
 }
 
-/// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.
+/// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches
+/// their volumes.
 pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 
-/// The labels that `migrate` adds with this taint: the namespace and the pod of the member that is migrated.
-pub const OUT_OF_SERVICE_LABELS: [&str; 2] =
-    ["kubectl-stateful.io/out-of-service-in", "kubectl-stateful.io/out-of-service-for"];
+/// The labels that `migrate` adds with this taint: the namespace and the pod of the member that is
+/// migrated.
+pub const OUT_OF_SERVICE_LABELS: [&str; 2] = [
+    "kubectl-stateful.io/out-of-service-in",
+    "kubectl-stateful.io/out-of-service-for",
+];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -45,17 +51,22 @@ impl Node {
 
     /// Its `Ready` condition.
     pub fn readiness(&self) -> Option<&Condition> {
-        self.conditions.iter().find(|condition| condition.kind == "Ready")
+        self.conditions
+            .iter()
+            .find(|condition| condition.kind == "Ready")
     }
 
     /// Whether it has the out-of-service taint.
     pub fn is_out_of_service(&self) -> bool {
-        self.taints.iter().any(|taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute")
+        self.taints
+            .iter()
+            .any(|taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute")
     }
 
     /// The namespace and the pod for which `migrate` added the out-of-service taint.
     pub fn out_of_service_for(&self) -> Option<(&str, &str)> {
-        let [namespace, pod] = OUT_OF_SERVICE_LABELS.map(|label| self.meta.labels.get(label).map(String::as_str));
+        let [namespace, pod] =
+            OUT_OF_SERVICE_LABELS.map(|label| self.meta.labels.get(label).map(String::as_str));
         self.is_out_of_service().then_some(namespace?).zip(pod)
     }
 

@@ -59,7 +59,16 @@ impl Rule {
     /// States that it is violated.
     pub fn objection(self, kind: ObjectionKind, measured: impl Into<String>) -> Objection {
         let (measured, limit) = (measured.into(), self.text().to_owned());
-        Objection { rule: self, kind, about: None, measured, limit, hint: None, next: None, measure: None }
+        Objection {
+            rule: self,
+            kind,
+            about: None,
+            measured,
+            limit,
+            hint: None,
+            next: None,
+            measure: None,
+        }
     }
 
     /// See [`ObjectionKind::Permanent`].
@@ -89,15 +98,24 @@ impl Rule {
 impl Objection {
     /// States the rule for this case.
     pub fn limit(self, limit: impl Into<String>) -> Self {
-        Self { limit: limit.into(), ..self }
+        Self {
+            limit: limit.into(),
+            ..self
+        }
     }
 
     pub fn hint(self, hint: impl Into<String>) -> Self {
-        Self { hint: Some(hint.into()), ..self }
+        Self {
+            hint: Some(hint.into()),
+            ..self
+        }
     }
 
     pub fn about(self, member: PodName) -> Self {
-        Self { about: Some(member), ..self }
+        Self {
+            about: Some(member),
+            ..self
+        }
     }
 
     /// The same evidence and texts under another rule, which decides the override.
@@ -115,12 +133,18 @@ impl Objection {
 
     /// Whether waiting does not help.
     pub fn is_lasting(&self) -> bool {
-        matches!(self.kind, ObjectionKind::Permanent | ObjectionKind::Unknowable)
+        matches!(
+            self.kind,
+            ObjectionKind::Permanent | ObjectionKind::Unknowable
+        )
     }
 
     /// Whether it states that a value is missing, and not that it is wrong.
     pub fn is_unknown(&self) -> bool {
-        matches!(self.kind, ObjectionKind::Unknown | ObjectionKind::Unknowable)
+        matches!(
+            self.kind,
+            ObjectionKind::Unknown | ObjectionKind::Unknowable
+        )
     }
 }
 
@@ -150,7 +174,10 @@ impl Verdict {
 
     /// Like [`Self::not_yet`], with the remaining amount.
     pub fn measured(why: impl Into<String>, measure: Option<Measure>) -> Self {
-        Self::Fails(Objection { measure, ..Rule::Condition.transient(why) })
+        Self::Fails(Objection {
+            measure,
+            ..Rule::Condition.transient(why)
+        })
     }
 
     /// A condition that could not be evaluated; polling continues.
@@ -164,7 +191,11 @@ impl Verdict {
     }
 
     pub fn objection(self) -> Option<Objection> {
-        if let Self::Fails(objection) = self { Some(objection) } else { None }
+        if let Self::Fails(objection) = self {
+            Some(objection)
+        } else {
+            None
+        }
     }
 
     pub fn is(&self, kind: ObjectionKind) -> bool {
@@ -173,13 +204,19 @@ impl Verdict {
 
     /// Combines two verdicts: the first objection of the most certain kind counts.
     pub fn and(self, other: Self) -> Self {
-        [self, other].into_iter().filter_map(Self::objection).collect()
+        [self, other]
+            .into_iter()
+            .filter_map(Self::objection)
+            .collect()
     }
 }
 
 impl FromIterator<Objection> for Verdict {
     fn from_iter<I: IntoIterator<Item = Objection>>(objections: I) -> Self {
-        objections.into_iter().min_by_key(|objection| objection.kind).map_or(Self::Holds, Self::Fails)
+        objections
+            .into_iter()
+            .min_by_key(|objection| objection.kind)
+            .map_or(Self::Holds, Self::Fails)
     }
 }
 
@@ -194,14 +231,29 @@ pub struct Accepted {
 
 impl fmt::Display for Accepted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = self.rule.allow().map(|word| format!(" by --allow {word}")).unwrap_or_default();
+        let word = self
+            .rule
+            .allow()
+            .map(|word| format!(" by --allow {word}"))
+            .unwrap_or_default();
         write!(f, "overridden{word}: {}", self.measured)
     }
 }
 
 impl From<Objection> for Accepted {
-    fn from(Objection { rule, about, measured, .. }: Objection) -> Self {
-        Self { rule, about, measured }
+    fn from(
+        Objection {
+            rule,
+            about,
+            measured,
+            ..
+        }: Objection,
+    ) -> Self {
+        Self {
+            rule,
+            about,
+            measured,
+        }
     }
 }
 
@@ -230,21 +282,34 @@ impl Overrides {
     }
 
     fn covers(&self, objection: &Objection) -> bool {
-        let is_same = |shown: &Accepted| shown.rule == objection.rule && shown.about == objection.about;
-        self.allows(objection.rule) && !matches!(self, Self::Shown(accepted) if !accepted.iter().any(is_same))
+        let is_same =
+            |shown: &Accepted| shown.rule == objection.rule && shown.about == objection.about;
+        self.allows(objection.rule)
+            && !matches!(self, Self::Shown(accepted) if !accepted.iter().any(is_same))
     }
 
     /// The objections that still count.
     pub fn remaining(&self, objections: impl IntoIterator<Item = Objection>) -> Vec<Objection> {
-        objections.into_iter().filter(|objection| !self.covers(objection)).collect()
+        objections
+            .into_iter()
+            .filter(|objection| !self.covers(objection))
+            .collect()
     }
 
     /// Returns the objections for a plan to list.
     ///
     /// # Errors
     /// Those that still count, if there are any.
-    pub fn accept(&self, objections: impl IntoIterator<Item = Objection>) -> Result<Vec<Accepted>, Vec<Objection>> {
-        let (covered, remaining): (Vec<_>, Vec<_>) = objections.into_iter().partition(|one| self.covers(one));
-        if remaining.is_empty() { Ok(covered.into_iter().map(Accepted::from).collect()) } else { Err(remaining) }
+    pub fn accept(
+        &self,
+        objections: impl IntoIterator<Item = Objection>,
+    ) -> Result<Vec<Accepted>, Vec<Objection>> {
+        let (covered, remaining): (Vec<_>, Vec<_>) =
+            objections.into_iter().partition(|one| self.covers(one));
+        if remaining.is_empty() {
+            Ok(covered.into_iter().map(Accepted::from).collect())
+        } else {
+            Err(remaining)
+        }
     }
 }

@@ -26,7 +26,9 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Forbidden => write!(f, "forbidden: create pods/exec"),
-            Self::NoProgram { container, program } => write!(f, "container {container} has no {program}"),
+            Self::NoProgram { container, program } => {
+                write!(f, "container {container} has no {program}")
+            }
             Self::NoCredentials(container) => write!(f, "no credentials in container {container}"),
         }
     }
@@ -39,39 +41,69 @@ impl From<Obstacle> for Answer {
 }
 
 impl Obstacle {
-    /// The exit code of a probe whose server requires a login that the container does not provide (`EX_NOPERM`).
+    /// The exit code of a probe whose server requires a login that the container does not provide
+    /// (`EX_NOPERM`).
     const NO_CREDENTIALS_EXIT_CODE: i32 = 77;
 
     /// Finds the obstacle in the answer of a probe in `container`.
     ///
-    /// A shell continues after a program that it has not found, so even an exit code of 0 does not prove that the output is complete.
+    /// A shell continues after a program that it has not found, so even an exit code of 0 does not
+    /// prove that the output is complete.
     pub fn of(answer: &Answer, container: &ContainerName) -> Option<Self> {
         let error = match answer {
-            Answer::Ended { exit_code: Self::NO_CREDENTIALS_EXIT_CODE, .. } => {
+            Answer::Ended {
+                exit_code: Self::NO_CREDENTIALS_EXIT_CODE,
+                ..
+            } => {
                 return Some(Self::NoCredentials(container.clone()));
             }
             Answer::Failed(error) | Answer::Ended { stderr: error, .. } => error,
         };
         let program = error.lines().find_map(missing_program)?.to_owned();
-        Some(Self::NoProgram { container: container.clone(), program })
+        Some(Self::NoProgram {
+            container: container.clone(),
+            program,
+        })
     }
 }
 
 /// The program that a container runtime, a shell or `no_client` of a probe has not found.
 fn missing_program(line: &str) -> Option<&str> {
     let is_name = |name: &&str| {
-        (1..=80).contains(&name.len()) && name.chars().all(|one| one.is_ascii_alphanumeric() || "-_./, ".contains(one))
+        (1..=80).contains(&name.len())
+            && name
+                .chars()
+                .all(|one| one.is_ascii_alphanumeric() || "-_./, ".contains(one))
     };
-    // runc: `exec: "sh": executable file not found in $PATH`; crun: "executable file `sh` not found in $PATH".
-    let by_runc = || line.split_once("\": executable file not found")?.0.rsplit('"').next();
-    let by_crun = || Some(line.split_once("executable file `")?.1.split_once("` not found")?.0);
+    // runc: `exec: "sh": executable file not found in $PATH`; crun: "executable file `sh` not found
+    // in $PATH".
+    let by_runc = || {
+        line.split_once("\": executable file not found")?
+            .0
+            .rsplit('"')
+            .next()
+    };
+    let by_crun = || {
+        Some(
+            line.split_once("executable file `")?
+                .1
+                .split_once("` not found")?
+                .0,
+        )
+    };
     let by_shell = || {
-        let rest = line.strip_suffix(": not found").or_else(|| line.strip_suffix(": command not found"))?;
+        let rest = line
+            .strip_suffix(": not found")
+            .or_else(|| line.strip_suffix(": command not found"))?;
         let shell = rest.split(':').next()?;
         (shell == "kubectl-stateful" || shell.ends_with("sh")).then(|| rest.rsplit(": ").next())?
     };
     let by_probe = || line.strip_prefix("no ")?.strip_suffix(" found");
-    by_runc().or_else(by_crun).or_else(by_shell).or_else(by_probe).filter(is_name)
+    by_runc()
+        .or_else(by_crun)
+        .or_else(by_shell)
+        .or_else(by_probe)
+        .filter(is_name)
 }
 
 #[cfg(test)]
@@ -81,15 +113,29 @@ mod tests {
     #[test]
     fn missing_programs_are_found_in_the_messages_of_runtimes_and_shells() {
         for (line, program) in [
-            (r#"unable to start container process: exec: "sh": executable file not found in $PATH: unknown"#, "sh"),
-            ("OCI runtime exec failed: executable file `sh` not found in $PATH: No such file or directory", "sh"),
+            (
+                r#"unable to start container process: exec: "sh": executable file not found in $PATH: unknown"#,
+                "sh",
+            ),
+            (
+                "OCI runtime exec failed: executable file `sh` not found in $PATH: No such file or \
+                 directory",
+                "sh",
+            ),
             ("kubectl-stateful: 1: eval: grep: not found", "grep"),
             ("sh: line 7: sed: command not found", "sed"),
-            ("no redis-cli or valkey-cli found", "redis-cli or valkey-cli"),
+            (
+                "no redis-cli or valkey-cli found",
+                "redis-cli or valkey-cli",
+            ),
         ] {
             assert_eq!(missing_program(line), Some(program), "{line}");
         }
-        for line in [r#"container not found ("postgres")"#, "Error: member: not found", "ERROR: role not found"] {
+        for line in [
+            r#"container not found ("postgres")"#,
+            "Error: member: not found",
+            "ERROR: role not found",
+        ] {
             assert_eq!(missing_program(line), None, "{line}");
         }
     }

@@ -56,29 +56,51 @@ impl Pod {
     /// Whether `host` refers to this pod.
     pub fn is_host(&self, host: &str) -> bool {
         let mut labels = host.split('.');
-        let is_service = labels.next().is_some_and(|first| self.service_names.iter().any(|name| name == first))
-            && labels.next().is_none_or(|label| label == self.meta.namespace.as_str());
+        let is_service = labels
+            .next()
+            .is_some_and(|first| self.service_names.iter().any(|name| name == first))
+            && labels
+                .next()
+                .is_none_or(|label| label == self.meta.namespace.as_str());
         is_service
             || self.service_ips.iter().any(|ip| ip == host)
-            || is_at(&self.meta.namespace, &self.meta.name, self.ip.as_deref(), host)
+            || is_at(
+                &self.meta.namespace,
+                &self.meta.name,
+                self.ip.as_deref(),
+                host,
+            )
     }
 
     /// Returns a condition by its type.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
-        self.conditions.iter().find(|condition| condition.kind == kind)
+        self.conditions
+            .iter()
+            .find(|condition| condition.kind == kind)
     }
 
     /// Whether the pod is ready and not terminating.
     pub fn is_ready(&self) -> bool {
-        self.meta.deleting.is_none() && self.condition("Ready").is_some_and(|ready| ready.status == "True")
+        self.meta.deleting.is_none()
+            && self
+                .condition("Ready")
+                .is_some_and(|ready| ready.status == "True")
     }
 
     /// Whether all containers run, and those that are not ready would be as the primary.
     pub fn awaits_promotion(&self) -> bool {
-        let asks_for_role =
-            |name: &ContainerName| self.containers.iter().any(|one| one.name == *name && one.is_ready_only_as_primary);
-        let mut unready = self.container_states.iter().filter(|state| !state.init && !state.ready).peekable();
-        unready.peek().is_some() && unready.all(|state| self.runs(&state.name) && asks_for_role(&state.name))
+        let asks_for_role = |name: &ContainerName| {
+            self.containers
+                .iter()
+                .any(|one| one.name == *name && one.is_ready_only_as_primary)
+        };
+        let mut unready = self
+            .container_states
+            .iter()
+            .filter(|state| !state.init && !state.ready)
+            .peekable();
+        unready.peek().is_some()
+            && unready.all(|state| self.runs(&state.name) && asks_for_role(&state.name))
     }
 
     /// The revision of the template that the pod was created from.
@@ -88,12 +110,17 @@ impl Pod {
 
     /// The restarts of all containers together.
     pub fn restarts(&self) -> u32 {
-        self.container_states.iter().map(|state| state.restarts).sum()
+        self.container_states
+            .iter()
+            .map(|state| state.restarts)
+            .sum()
     }
 
     /// Whether the container is running.
     pub fn runs(&self, container: &ContainerName) -> bool {
-        self.container_states.iter().any(|state| state.name == *container && matches!(state.now, Phase::Running { .. }))
+        self.container_states
+            .iter()
+            .any(|state| state.name == *container && matches!(state.now, Phase::Running { .. }))
     }
 }
 
@@ -159,13 +186,18 @@ pub struct ContainerLog {
     pub text: String,
 }
 
-/// Whether `host` refers to a pod, which may no longer exist: by IP address, or by name, alone or with Service and namespace.
+/// Whether `host` refers to a pod, which may no longer exist: by IP address, or by name, alone or
+/// with Service and namespace.
 ///
 /// A database can have members in several namespaces whose pods have the same names.
 pub fn is_at(namespace: &Namespace, pod: &str, ip: Option<&str>, host: &str) -> bool {
     let is_address = ip.is_some_and(|ip| !ip.is_empty() && ip == host);
     let mut labels = host.split('.');
-    is_address || labels.next() == Some(pod) && labels.nth(1).is_none_or(|label| label == namespace.as_str())
+    is_address
+        || labels.next() == Some(pod)
+            && labels
+                .nth(1)
+                .is_none_or(|label| label == namespace.as_str())
 }
 
 #[cfg(test)]
@@ -175,10 +207,24 @@ mod tests {
     #[test]
     fn hosts_in_other_namespaces_are_other_pods() {
         let is_own = |host: &str| is_at(&"shop".into(), "db-0", Some("10.0.0.7"), host);
-        for own in ["db-0", "db-0.db", "db-0.db.shop", "db-0.db.shop.svc.cluster.local", "10.0.0.7"] {
+        for own in [
+            "db-0",
+            "db-0.db",
+            "db-0.db.shop",
+            "db-0.db.shop.svc.cluster.local",
+            "10.0.0.7",
+        ] {
             assert!(is_own(own), "{own}");
         }
-        for other in ["db-1", "db-00", "db", "", "db-0.db.staging.svc.cluster.local", "db-0.example.com", "10.0.0.70"] {
+        for other in [
+            "db-1",
+            "db-00",
+            "db",
+            "",
+            "db-0.db.staging.svc.cluster.local",
+            "db-0.example.com",
+            "10.0.0.70",
+        ] {
             assert!(!is_own(other), "{other}");
         }
     }

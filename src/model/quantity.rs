@@ -21,12 +21,16 @@ const SUFFIXES: &[(&str, f64)] = &[
 
 /// Parses a quantity of Kubernetes to its base unit, such as cores; `None` if it is invalid.
 pub(crate) fn parse_quantity(text: &str) -> Option<f64> {
-    let (number, factor) =
-        SUFFIXES.iter().find_map(|(suffix, factor)| Some((text.strip_suffix(suffix)?, *factor))).unwrap_or((text, 1.0));
+    let (number, factor) = SUFFIXES
+        .iter()
+        .find_map(|(suffix, factor)| Some((text.strip_suffix(suffix)?, *factor)))
+        .unwrap_or((text, 1.0));
     Some(number.parse::<f64>().ok()? * factor)
 }
 
 /// Whether two quantities are valid and equal, at the precision of Kubernetes: a thousandth.
 pub(crate) fn is_same_quantity(one: &str, other: &str) -> bool {
-    parse_quantity(one).zip(parse_quantity(other)).is_some_and(|(one, other)| (one - other).abs() < 0.000_99)
+    parse_quantity(one)
+        .zip(parse_quantity(other))
+        .is_some_and(|(one, other)| (one - other).abs() < 0.000_99)
 }

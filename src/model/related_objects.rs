@@ -25,7 +25,8 @@ pub struct Pdb {
     pub current_healthy: i32,
     /// The minimum number of healthy pods.
     pub desired_healthy: i32,
-    /// The number of pods that it counts, in all workloads; 0 if the controller has not reported it.
+    /// The number of pods that it counts, in all workloads; 0 if the controller has not reported
+    /// it.
     pub expected_pods: u32,
     /// Whether the controller has observed the latest generation.
     pub observed: bool,
@@ -48,7 +49,8 @@ pub struct Autoscaler {
     pub desired_replicas: u32,
 }
 
-/// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that a reverted selector is found.
+/// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that
+/// a reverted selector is found.
 pub const WRITES_ANNOTATION: &str = "kubectl-stateful.io/selects-primary";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,7 +61,8 @@ pub struct Service {
     pub kind: String,
     /// `None` for a headless Service.
     pub cluster_ip: String,
-    /// The labels of its pods; empty if its endpoints are managed by something other than Kubernetes.
+    /// The labels of its pods; empty if its endpoints are managed by something other than
+    /// Kubernetes.
     pub selector: std::collections::BTreeMap<String, String>,
     /// Whether pods get DNS names before they are ready.
     pub publish_not_ready: bool,
@@ -70,7 +73,9 @@ impl Service {
     pub fn is_host(&self, host: &str) -> bool {
         let mut labels = host.split('.');
         labels.next() == Some(&self.meta.name)
-            && labels.next().is_none_or(|label| label == self.meta.namespace.as_str())
+            && labels
+                .next()
+                .is_none_or(|label| label == self.meta.namespace.as_str())
     }
 
     /// Whether it is headless: pods get DNS names, the Service has no IP address.
@@ -150,6 +155,9 @@ pub struct Event {
 impl Event {
     /// Whether its PVC waits only for its pod: first for its creation, then for its node.
     pub fn is_waiting_for_pod(&self) -> bool {
-        matches!(self.reason.as_str(), "WaitForFirstConsumer" | "WaitForPodScheduled")
+        matches!(
+            self.reason.as_str(),
+            "WaitForFirstConsumer" | "WaitForPodScheduled"
+        )
     }
 }

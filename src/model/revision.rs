@@ -8,25 +8,48 @@ use serde_json::Value;
 fn is_public(path: &[&str]) -> bool {
     match path {
         ["spec", "containers" | "initContainers", _, field @ ..] => {
-            matches!(field, ["image"] | ["resources", ..] | [_, "httpGet" | "tcpSocket", "port" | "path"])
+            matches!(
+                field,
+                ["image"] | ["resources", ..] | [_, "httpGet" | "tcpSocket", "port" | "path"]
+            )
         }
-        _ => matches!(path, ["spec", "nodeSelector", _] | ["spec", "volumes", _, "secret" | "configMap", _]),
+        _ => matches!(
+            path,
+            ["spec", "nodeSelector", _] | ["spec", "volumes", _, "secret" | "configMap", _]
+        ),
     }
 }
 
-/// Whether the first argument of a container names a program, such as a start script, that an entrypoint would run instead of the server.
+/// Whether the first argument of a container names a program, such as a start script, that an
+/// entrypoint would run instead of the server.
 pub fn is_other_program(argument: &str) -> bool {
-    let servers = ["postgres", "mysqld", "mariadbd", "redis-server", "valkey-server"];
+    let servers = [
+        "postgres",
+        "mysqld",
+        "mariadbd",
+        "redis-server",
+        "valkey-server",
+    ];
     !argument.starts_with('-') && !servers.contains(&argument)
 }
 
-/// The fields of a container that may decide which data it starts with, in which role, and whether a Service reaches it.
+/// The fields of a container that may decide which data it starts with, in which role, and whether
+/// a Service reaches it.
 fn startup(container: &Value) -> Vec<&Value> {
     let is_about_data = |variable: &&Value| {
         let name = variable["name"].as_str().unwrap_or_default();
-        ["PGDATA", "DIR", "CLUSTER", "REPLICATION_MODE", "BOOTSTRAP", "AOF", "MASTER_HOST", "PRIMARY_HOST"]
-            .iter()
-            .any(|word| name.contains(word))
+        [
+            "PGDATA",
+            "DIR",
+            "CLUSTER",
+            "REPLICATION_MODE",
+            "BOOTSTRAP",
+            "AOF",
+            "MASTER_HOST",
+            "PRIMARY_HOST",
+        ]
+        .iter()
+        .any(|word| name.contains(word))
     };
     // The arguments of a command are often a script.
     let args = container["args"].to_string().replace('_', "-");
@@ -48,13 +71,24 @@ fn startup(container: &Value) -> Vec<&Value> {
             || container["args"][0].as_str().is_some_and(is_other_program)
             || options.iter().any(|option| args.contains(option))
     });
-    let variables = container["env"].as_array().into_iter().flatten().filter(is_about_data);
-    ["command", "workingDir", "volumeMounts", "ports", "lifecycle", "envFrom"]
-        .iter()
-        .map(|field| &container[field])
-        .chain(script)
-        .chain(variables)
-        .collect()
+    let variables = container["env"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(is_about_data);
+    [
+        "command",
+        "workingDir",
+        "volumeMounts",
+        "ports",
+        "lifecycle",
+        "envFrom",
+    ]
+    .iter()
+    .map(|field| &container[field])
+    .chain(script)
+    .chain(variables)
+    .collect()
 }
 
 /// A `ControllerRevision` of a StatefulSet.
@@ -71,18 +105,29 @@ pub struct Revision {
 impl Revision {
     /// Whether a user means it by this word: its number, its name, or the hash in its name.
     pub fn is_called(&self, word: &str) -> bool {
-        word == self.name || word == self.number.to_string() || self.name.rsplit('-').next() == Some(word)
+        word == self.name
+            || word == self.number.to_string()
+            || self.name.rsplit('-').next() == Some(word)
     }
 
-    /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 -> postgres:17.2".
+    /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 ->
+    /// postgres:17.2".
     pub fn changes(&self, other: &Self) -> Vec<String> {
         let (old, new) = (self.fields(), other.fields());
-        let paths: BTreeSet<_> = old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)).collect();
+        let paths: BTreeSet<_> = old
+            .keys()
+            .chain(new.keys())
+            .filter(|path| old.get(*path) != new.get(*path))
+            .collect();
         let describe = |path: &Vec<&str>| {
             let is_public = is_public(path);
             // The query of a probe may have a token.
             let text = |value: &Value| match value.as_str() {
-                Some(text) => text.split_inclusive('?').next().unwrap_or_default().to_owned(),
+                Some(text) => text
+                    .split_inclusive('?')
+                    .next()
+                    .unwrap_or_default()
+                    .to_owned(),
                 None => value.to_string(),
             };
             let change = match (old.get(path), new.get(path)) {
@@ -92,49 +137,82 @@ impl Revision {
                 (_, None) => "removed".to_owned(),
                 (Some(_), Some(_)) => "changed".to_owned(),
             };
-            format!("{} {change}", path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
+            format!(
+                "{} {change}",
+                path.strip_prefix(&["spec"]).unwrap_or(path).join(".")
+            )
         };
         paths.into_iter().map(describe).collect()
     }
 
-    /// Whether the containers of another revision start in the same way and in the same directories, or are new and mount nothing.
+    /// Whether the containers of another revision start in the same way and in the same
+    /// directories, or are new and mount nothing.
     pub fn starts_like(&self, other: &Self) -> bool {
-        let volumes = |one: &Self| one.template["spec"]["volumes"].as_array().cloned().unwrap_or_default();
+        let volumes = |one: &Self| {
+            one.template["spec"]["volumes"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default()
+        };
         // A volume may have the start script or the configuration.
-        let is_replaced = |old: &Value| volumes(other).iter().any(|new| new["name"] == old["name"] && new != old);
+        let is_replaced = |old: &Value| {
+            volumes(other)
+                .iter()
+                .any(|new| new["name"] == old["name"] && new != old)
+        };
         !volumes(self).iter().any(is_replaced)
             && ["initContainers", "containers"].into_iter().all(|kind| {
-                let [old, new] =
-                    [self, other].map(|one| one.template["spec"][kind].as_array().map_or(&[][..], Vec::as_slice));
-                new.iter().all(|new| match old.iter().find(|old| old["name"] == new["name"]) {
-                    Some(old) => startup(old) == startup(new),
-                    None => new["volumeMounts"].is_null(),
-                })
+                let [old, new] = [self, other].map(|one| {
+                    one.template["spec"][kind]
+                        .as_array()
+                        .map_or(&[][..], Vec::as_slice)
+                });
+                new.iter().all(
+                    |new| match old.iter().find(|old| old["name"] == new["name"]) {
+                        Some(old) => startup(old) == startup(new),
+                        None => new["volumeMounts"].is_null(),
+                    },
+                )
             })
     }
 
     /// The images of its containers.
     pub fn images(&self) -> Vec<String> {
-        let containers = self.template["spec"]["containers"].as_array().into_iter().flatten();
-        containers.filter_map(|container| Some(container["image"].as_str()?.to_owned())).collect()
+        let containers = self.template["spec"]["containers"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        containers
+            .filter_map(|container| Some(container["image"].as_str()?.to_owned()))
+            .collect()
     }
 
-    /// All values by their paths. The items of a list are addressed by their names; a list without names is one value.
+    /// All values by their paths. The items of a list are addressed by their names; a list without
+    /// names is one value.
     fn fields(&self) -> BTreeMap<Vec<&str>, &Value> {
         let (mut fields, mut pending) = (BTreeMap::new(), vec![(Vec::new(), &self.template)]);
         while let Some((path, value)) = pending.pop() {
             let children: Option<Vec<(&str, &Value)>> = match value {
-                Value::Object(map) => Some(map.iter().map(|(key, value)| (key.as_str(), value)).collect()),
-                Value::Array(items) => items.iter().map(|item| Some((item["name"].as_str()?, item))).collect(),
+                Value::Object(map) => Some(
+                    map.iter()
+                        .map(|(key, value)| (key.as_str(), value))
+                        .collect(),
+                ),
+                Value::Array(items) => items
+                    .iter()
+                    .map(|item| Some((item["name"].as_str()?, item)))
+                    .collect(),
                 Value::Null => Some(Vec::new()),
                 Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
             };
             match children {
                 Some(children) => {
                     let children = children.into_iter().filter(|(key, name)| {
-                        *key != "name" || name.as_str().is_none_or(|name| path.last() != Some(&name))
+                        *key != "name"
+                            || name.as_str().is_none_or(|name| path.last() != Some(&name))
                     });
-                    pending.extend(children.map(|(key, child)| ([&path[..], &[key]].concat(), child)));
+                    pending
+                        .extend(children.map(|(key, child)| ([&path[..], &[key]].concat(), child)));
                 }
                 None => fields.extend([(path, value)]),
             }
@@ -150,26 +228,53 @@ mod tests {
     use super::*;
 
     fn revision(container: &Value) -> Revision {
-        Revision { name: "db-5f54".to_owned(), number: 2, template: json!({"spec": {"containers": [container]}}) }
+        Revision {
+            name: "db-5f54".to_owned(),
+            number: 2,
+            template: json!({"spec": {"containers": [container]}}),
+        }
     }
 
     #[test]
     fn scripts_and_data_directories_change_the_start_but_other_settings_do_not() {
         let starts_alike = |old: Value, new: Value| revision(&old).starts_like(&revision(&new));
         let env = |name: &str| json!({"name": "db", "env": [{"name": name, "value": "/data/new"}]});
-        assert!(starts_alike(json!({"name": "db"}), env("TZ")) && !starts_alike(json!({"name": "db"}), env("PGDATA")));
-        let args = |command: Value, arg: &str| json!({"name": "db", "command": command, "args": [arg]});
-        assert!(starts_alike(args(Value::Null, "-a"), args(Value::Null, "-b")));
-        assert!(!starts_alike(args(Value::Null, "a.sh"), args(Value::Null, "b.sh")));
-        assert!(!starts_alike(args(json!(["sh"]), "a"), args(json!(["sh"]), "b")));
+        assert!(
+            starts_alike(json!({"name": "db"}), env("TZ"))
+                && !starts_alike(json!({"name": "db"}), env("PGDATA"))
+        );
+        let args =
+            |command: Value, arg: &str| json!({"name": "db", "command": command, "args": [arg]});
+        assert!(starts_alike(
+            args(Value::Null, "-a"),
+            args(Value::Null, "-b")
+        ));
+        assert!(!starts_alike(
+            args(Value::Null, "a.sh"),
+            args(Value::Null, "b.sh")
+        ));
+        assert!(!starts_alike(
+            args(json!(["sh"]), "a"),
+            args(json!(["sh"]), "b")
+        ));
     }
 
     #[test]
     fn changes_show_no_value_that_may_be_a_password() {
         let env = |value: &str| json!([{"name": "image", "value": value}]);
-        let old = revision(&json!({"name": "db", "image": "postgres:17.1", "env": env("one"), "args": ["-p", "one"]}));
+        let old = revision(&json!({
+            "name": "db",
+            "image": "postgres:17.1",
+            "env": env("one"),
+            "args": ["-p", "one"],
+        }));
         let limits = json!({"limits": {"memory": "1Gi"}});
-        let new = revision(&json!({"name": "db", "image": "postgres:17.2", "env": env("two"), "resources": limits}));
+        let new = revision(&json!({
+            "name": "db",
+            "image": "postgres:17.2",
+            "env": env("two"),
+            "resources": limits,
+        }));
         let expected = [
             "containers.db.args removed",
             "containers.db.env.image.value changed",
@@ -177,7 +282,12 @@ mod tests {
             "containers.db.resources.limits.memory added 1Gi",
         ];
         assert_eq!(old.changes(&new), expected);
-        let probe = |path: &str| revision(&json!({"name": "db", "livenessProbe": {"httpGet": {"path": path}}}));
-        assert_eq!(probe("/a").changes(&probe("/b?token=one")), ["containers.db.livenessProbe.httpGet.path /a -> /b?"]);
+        let probe = |path: &str| {
+            revision(&json!({"name": "db", "livenessProbe": {"httpGet": {"path": path}}}))
+        };
+        assert_eq!(
+            probe("/a").changes(&probe("/b?token=one")),
+            ["containers.db.livenessProbe.httpGet.path /a -> /b?"]
+        );
     }
 }

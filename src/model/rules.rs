@@ -1,7 +1,8 @@
 //! Every rule that can refuse a change, and what `--allow` gives up to override it.
 //!
-//! Refusals, the help of `--allow` and the book are made from this table. A rule is independent of engines: the code that applies it adds
-//! what it has measured, and may state the rule more exactly for its case.
+//! Refusals, the help of `--allow` and the book are made from this table. A rule is independent of
+//! engines: the code that applies it adds what it has measured, and may state the rule more exactly
+//! for its case.
 
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +96,8 @@ rules! {
     // Templates
     Rollout: "all pods must have the same revision";
     Canary allow Crash: "the new revision must not harm other members";
-    Downgrade allow Crash: "the previous image must be able to read the data that the new one has written";
+    Downgrade allow Crash: "the previous image must be able to read the data that the new one has \
+                            written";
     Resources: "CPU and memory must be resizable in place";
     LessMemory allow Crash: "the server does not release its buffers or its heap";
 
@@ -117,10 +119,12 @@ rules! {
 
     // Roles
     Primary allow Downtime: "without a switchover, there are no writes while the primary is down";
-    PrimaryKept: "the primary cannot be removed: writes would stop, and the latest ones could be lost";
+    PrimaryKept: "the primary cannot be removed: writes would stop, and the latest ones could be \
+                  lost";
     NoPrimary: "a switchover needs a primary that responds";
     PrimaryUnready allow Downtime: "the primary must be ready while another member is down";
-    TwoPrimaries: "only one member may be the primary: each may have writes that the others do not have";
+    TwoPrimaries: "only one member may be the primary: each may have writes that the others do not \
+                   have";
     NoReplica: "only a replica can be promoted";
     RoleUnknown: "a member with an unknown role may have the newest data";
     RoleUnconfirmed allow UnknownRole: "a member with an unknown role may accept writes";
@@ -128,18 +132,23 @@ rules! {
     UpstreamUnknown allow UnknownRole: "the server that members replicate from must be known";
     Manager: "the failover manager must be able to promote the candidate";
     OtherManager: "no failover manager that cannot be asked may decide the roles";
-    Replaced allow DataLoss: "they may promote another member while the primary is down, and then discard what it accepts after its start";
-    RoleKept: "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
-    RoleUndeclared: "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
+    Replaced allow DataLoss: "they may promote another member while the primary is down, and then \
+        discard what it accepts after its start";
+    RoleKept: "a new pod must keep the role of its member: otherwise the old roles return, and \
+               writes are lost";
+    RoleUndeclared: "a new pod must keep the role of its member: otherwise the old roles return, \
+                     and writes are lost";
     RoleReset allow SplitBrain: "its new pod must start with its data and its role";
     FormerPrimary allow SplitBrain: "there must be only one primary";
     Clients: "clients must reach the new primary";
 
     // Failover
     PrimaryResponds: "failover can lose data: it is only for a primary that does not respond";
-    PrimaryRunning allow DataLoss: "a primary that still runs accepts writes after the data loss was measured";
+    PrimaryRunning allow DataLoss: "a primary that still runs accepts writes after the data loss \
+        was measured";
     Loss: "no more than --accept-loss may be lost";
-    Unreachable allow DataLoss: "an unreachable replica may have newer data than the candidate; this run does not fence it";
+    Unreachable allow DataLoss: "an unreachable replica may have newer data than the candidate; \
+        this run does not fence it";
     Fence: "the member must not start again with its old volumes";
     NodeOff allow NodeOff: "a node that sends no heartbeats must be off";
 
@@ -176,7 +185,8 @@ rules! {
     FreeSpace allow Crash: "the remaining members must have space for the data";
 
     // New and empty members
-    Resync: "a member can start with empty volumes only if the other members have all its data and resync it";
+    Resync: "a member can start with empty volumes only if the other members have all its data and \
+             resync it";
     NewCluster: "a new member must not start a cluster of its own";
     SelfJoin allow SplitBrain: "a new member must join the others";
     StaleVolume: "a member must be able to catch up from its old data";
@@ -187,7 +197,8 @@ rules! {
     // Volumes and nodes
     Claim: "the PVC must be Bound";
     ClaimsDeleted: "PVCs are kept unless --delete-pvcs is set";
-    Finalizer allow Downtime: "the PVC is deleted and created again, and the member is down until its finalizers are removed";
+    Finalizer allow Downtime: "the PVC is deleted and created again, and the member is down until \
+        its finalizers are removed";
     Volume: "the PV must be Bound";
     Class: "the StorageClass is needed to provision the new volume";
     Resize: "the PVC must not be resizing";
@@ -198,7 +209,8 @@ rules! {
 
     // Earlier runs
     Irreversible: "a run cannot be undone after its point of no return";
-    Journal allow ForeignJournal: "a journal from another machine may refer only to its own StatefulSet";
+    Journal allow ForeignJournal: "a journal from another machine may refer only to its own \
+        StatefulSet";
     NotPromoted allow UnknownRole: "no other member may have been promoted meanwhile";
     OldRole allow SplitBrain: "a member must not return to the volume of a primary";
     StaleData allow DataLoss: "the old primary must not restart with older data than its replicas";

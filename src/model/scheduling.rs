@@ -51,30 +51,45 @@ pub struct Toleration {
 }
 
 impl SchedulingRules {
-    /// Whether the pod can be scheduled on a node with this taint. `PreferNoSchedule` never prevents it.
+    /// Whether the pod can be scheduled on a node with this taint. `PreferNoSchedule` never
+    /// prevents it.
     pub fn tolerates(&self, taint: &Taint) -> bool {
         !matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
-            || self.tolerations.iter().any(|toleration| toleration.covers(taint))
+            || self
+                .tolerations
+                .iter()
+                .any(|toleration| toleration.covers(taint))
     }
 
     /// Whether the pod tolerates all `NoSchedule` taints.
     pub fn tolerates_everything(&self) -> bool {
         self.tolerations.iter().any(|one| {
-            one.key.is_empty() && one.operator == "Exists" && matches!(one.effect.as_str(), "" | "NoSchedule")
+            one.key.is_empty()
+                && one.operator == "Exists"
+                && matches!(one.effect.as_str(), "" | "NoSchedule")
         })
     }
 
     /// Whether the pod can be scheduled on a cordoned node.
     pub fn tolerates_cordon(&self) -> bool {
         let (key, effect) = (UNSCHEDULABLE_TAINT.to_owned(), "NoSchedule".to_owned());
-        self.tolerates(&Taint { key, value: String::new(), effect })
+        self.tolerates(&Taint {
+            key,
+            value: String::new(),
+            effect,
+        })
     }
 
     /// Whether a node matches `nodeName`, the node selector and the node affinity.
     pub fn selects(&self, node: &Node) -> bool {
         let labels = &node.meta.labels;
-        self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.node_name.as_ref().is_none_or(|name| *name == node.meta.name)
+        self.labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
+            && self
+                .node_name
+                .as_ref()
+                .is_none_or(|name| *name == node.meta.name)
             && (self.terms.is_empty() || self.terms.iter().any(|term| term.matches(node)))
     }
 }
@@ -96,12 +111,29 @@ mod tests {
     use super::*;
 
     fn taint(key: &str, value: &str, effect: &str) -> Taint {
-        Taint { key: key.to_owned(), value: value.to_owned(), effect: effect.to_owned() }
+        Taint {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            effect: effect.to_owned(),
+        }
     }
 
-    fn rules_with_toleration(key: &str, operator: &str, value: &str, effect: &str) -> SchedulingRules {
+    fn rules_with_toleration(
+        key: &str,
+        operator: &str,
+        value: &str,
+        effect: &str,
+    ) -> SchedulingRules {
         let [key, operator, value, effect] = [key, operator, value, effect].map(str::to_owned);
-        SchedulingRules { tolerations: vec![Toleration { key, operator, value, effect }], ..SchedulingRules::default() }
+        SchedulingRules {
+            tolerations: vec![Toleration {
+                key,
+                operator,
+                value,
+                effect,
+            }],
+            ..SchedulingRules::default()
+        }
     }
 
     #[test]
@@ -109,10 +141,19 @@ mod tests {
         let dedicated = taint("dedicated", "db", "NoSchedule");
         let cases = [
             (SchedulingRules::default(), false),
-            (rules_with_toleration("dedicated", "Equal", "db", "NoSchedule"), true),
+            (
+                rules_with_toleration("dedicated", "Equal", "db", "NoSchedule"),
+                true,
+            ),
             (rules_with_toleration("dedicated", "", "db", ""), true),
-            (rules_with_toleration("dedicated", "Equal", "web", ""), false),
-            (rules_with_toleration("dedicated", "Exists", "", "NoExecute"), false),
+            (
+                rules_with_toleration("dedicated", "Equal", "web", ""),
+                false,
+            ),
+            (
+                rules_with_toleration("dedicated", "Exists", "", "NoExecute"),
+                false,
+            ),
             (rules_with_toleration("other", "Exists", "", ""), false),
             (rules_with_toleration("", "Exists", "", ""), true),
             (rules_with_toleration("dedicated", "Lt", "db", ""), false),

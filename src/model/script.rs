@@ -1,24 +1,27 @@
-//! Shell scripts in commands: how they reach their container, and how a command that changes something reports its result.
+//! Shell scripts in commands: how they reach their container, and how a command that changes
+//! something reports its result.
 
 use super::Answer;
 
-/// `$0` of the scripts of this program. It distinguishes them from commands of users, which have only an exit code.
+/// `$0` of the scripts of this program. It distinguishes them from commands of users, which have
+/// only an exit code.
 const NAME: &str = "kubectl-stateful";
 
-/// Reads the script that comes on the standard input, up to a line with `$0`. `read` consumes no byte after that line, so the script can read
-/// the rest. A script that was cut off does not run.
+/// Reads the script that comes on the standard input, up to a line with `$0`. `read` consumes no
+/// byte after that line, so the script can read the rest. A script that was cut off does not run.
 const LOADER: &str = r#"script= line=; while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
 "; done; [ "$line" = "$0" ] || exit"#;
 
-/// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could wait forever, so it ends after the first time.
+/// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could
+/// wait forever, so it ends after the first time.
 const REPEATER: &str = r#"limit=$2; timeout 1 true 2>/dev/null || limit=; while :; do
 script=$script ${limit:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"; echo "$1$?"; echo "$1" >&2
 limit=$(timeout "$3" sh -c 'read -r limit && echo "$limit"' 2>/dev/null) || exit 0; done"#;
 
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.
 ///
-/// Plans and probes have the whole command. The script and its arguments are sent on the standard input: the URL of the request, the audit
-/// log and the process list have only [`Script::command`].
+/// Plans and probes have the whole command. The script and its arguments are sent on the standard
+/// input: the URL of the request, the audit log and the process list have only [`Script::command`].
 #[derive(Clone, Copy, Debug)]
 pub struct Script<'a> {
     text: &'a str,
@@ -28,13 +31,19 @@ pub struct Script<'a> {
 impl<'a> Script<'a> {
     /// Creates a command from a script and its arguments.
     pub fn argv(text: &str, arguments: &[&str]) -> Vec<String> {
-        ["sh", "-c", text, NAME].iter().chain(arguments).map(|word| (*word).to_owned()).collect()
+        ["sh", "-c", text, NAME]
+            .iter()
+            .chain(arguments)
+            .map(|word| (*word).to_owned())
+            .collect()
     }
 
     /// Finds the script in a command; `None` if it is another program.
     pub fn of(argv: &'a [String]) -> Option<Self> {
         match argv {
-            [shell, flag, text, name, arguments @ ..] if shell == "sh" && flag == "-c" && name == NAME => {
+            [shell, flag, text, name, arguments @ ..]
+                if shell == "sh" && flag == "-c" && name == NAME =>
+            {
                 Some(Self { text, arguments })
             }
             _ => None,
@@ -46,20 +55,37 @@ impl<'a> Script<'a> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
-    /// Like [`Self::command`], but it runs the script again for each further line of its input, which has the next timeout in seconds. Each
-    /// time, both streams end with `delimiter`, and the standard output then has the exit code. It ends after `idle_seconds` without input.
-    pub fn repeating_command(delimiter: &str, timeout_seconds: u64, idle_seconds: u64) -> Vec<String> {
+    /// Like [`Self::command`], but it runs the script again for each further line of its input,
+    /// which has the next timeout in seconds. Each time, both streams end with `delimiter`, and the
+    /// standard output then has the exit code. It ends after `idle_seconds` without input.
+    pub fn repeating_command(
+        delimiter: &str,
+        timeout_seconds: u64,
+        idle_seconds: u64,
+    ) -> Vec<String> {
         Self::argv(
             &format!("{LOADER}; {REPEATER}"),
-            &[delimiter, &timeout_seconds.to_string(), &idle_seconds.to_string()],
+            &[
+                delimiter,
+                &timeout_seconds.to_string(),
+                &idle_seconds.to_string(),
+            ],
         )
     }
 
-    /// The start of its standard input. `keep_stdin_open` means that more follows, which the script reads.
+    /// The start of its standard input. `keep_stdin_open` means that more follows, which the script
+    /// reads.
     pub fn input(&self, keep_stdin_open: bool) -> String {
-        let quoted = self.arguments.iter().map(|word| format!(" '{}'", word.replace('\'', r"'\''")));
+        let quoted = self
+            .arguments
+            .iter()
+            .map(|word| format!(" '{}'", word.replace('\'', r"'\''")));
         let arguments: String = quoted.collect();
-        let closed = if keep_stdin_open { "" } else { "exec </dev/null\n" };
+        let closed = if keep_stdin_open {
+            ""
+        } else {
+            "exec </dev/null\n"
+        };
         format!("set --{arguments}\n{closed}{}\n{NAME}\n", self.text)
     }
 }
@@ -78,11 +104,15 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Reads the result of a command. The last line of a script is `ok VALUE`, or `again`, `failed` or `unknown` with a reason
-    /// (`engine/result.sh`). Other programs have only their exit code.
+    /// Reads the result of a command. The last line of a script is `ok VALUE`, or `again`, `failed`
+    /// or `unknown` with a reason (`engine/result.sh`). Other programs have only their exit code.
     pub fn of(argv: &[String], answer: Answer) -> Self {
         let (exit_code, stdout, stderr) = match answer {
-            Answer::Ended { exit_code, stdout, stderr } => (exit_code, stdout, stderr),
+            Answer::Ended {
+                exit_code,
+                stdout,
+                stderr,
+            } => (exit_code, stdout, stderr),
             Answer::Failed(why) => return Self::Unknown(why),
         };
         match exit_code {
@@ -94,9 +124,20 @@ impl Outcome {
 
     /// Reads the result of a script from its output; a log has both streams in one.
     pub fn of_script(stdout: &str, stderr: &str) -> Self {
-        let last = stdout.lines().map(str::trim_end).rfind(|line| !line.is_empty()).unwrap_or_default();
+        let last = stdout
+            .lines()
+            .map(str::trim_end)
+            .rfind(|line| !line.is_empty())
+            .unwrap_or_default();
         let (word, rest) = last.split_once(' ').unwrap_or((last, ""));
-        let reason = || if rest.is_empty() { last_error(stderr) } else { rest }.to_owned();
+        let reason = || {
+            if rest.is_empty() {
+                last_error(stderr)
+            } else {
+                rest
+            }
+            .to_owned()
+        };
         match word {
             "ok" => Self::Done(rest.to_owned()),
             "again" => Self::Again(reason()),
@@ -107,14 +148,25 @@ impl Outcome {
     }
 }
 
-/// The last error message in a standard error, which also has warnings and stack traces; else its last line.
+/// The last error message in a standard error, which also has warnings and stack traces; else its
+/// last line.
 fn last_error(stderr: &str) -> &str {
     let is_error = |line: &&str| {
         let line = line.to_ascii_lowercase();
-        ["error", "fatal", "exception"].iter().any(|word| line.contains(word))
+        ["error", "fatal", "exception"]
+            .iter()
+            .any(|word| line.contains(word))
     };
-    let lines = || stderr.lines().filter(|line| !line.starts_with(char::is_whitespace)).map(str::trim_end);
-    lines().rfind(is_error).or_else(|| lines().rfind(|line| !line.is_empty())).unwrap_or("no error output")
+    let lines = || {
+        stderr
+            .lines()
+            .filter(|line| !line.starts_with(char::is_whitespace))
+            .map(str::trim_end)
+    };
+    lines()
+        .rfind(is_error)
+        .or_else(|| lines().rfind(|line| !line.is_empty()))
+        .unwrap_or("no error output")
 }
 
 #[cfg(test)]
@@ -122,47 +174,91 @@ mod tests {
     use super::*;
 
     fn outcome(stdout: &str, stderr: &str) -> Outcome {
-        let answer = Answer::Ended { exit_code: 0, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
+        let answer = Answer::Ended {
+            exit_code: 0,
+            stdout: stdout.to_owned(),
+            stderr: stderr.to_owned(),
+        };
         Outcome::of(&Script::argv("", &[]), answer)
     }
 
     #[test]
     fn only_the_last_line_of_a_script_is_its_result() {
         let noise = "WARNING: database \"postgres\" has a collation version mismatch\n";
-        assert_eq!(outcome("Welcome\nok\nok 0-1-7  x\n\n", noise), Outcome::Done("0-1-7  x".to_owned()));
-        assert_eq!(outcome("ok\nagain it restarts\n", noise), Outcome::Again("it restarts".to_owned()));
-        assert_eq!(outcome("failed no client found\r\n", noise), Outcome::Failed("no client found".to_owned()));
-        assert_eq!(outcome("unknown no response", noise), Outcome::Unknown("no response".to_owned()));
+        assert_eq!(
+            outcome("Welcome\nok\nok 0-1-7  x\n\n", noise),
+            Outcome::Done("0-1-7  x".to_owned())
+        );
+        assert_eq!(
+            outcome("ok\nagain it restarts\n", noise),
+            Outcome::Again("it restarts".to_owned())
+        );
+        assert_eq!(
+            outcome("failed no client found\r\n", noise),
+            Outcome::Failed("no client found".to_owned())
+        );
+        assert_eq!(
+            outcome("unknown no response", noise),
+            Outcome::Unknown("no response".to_owned())
+        );
         for other in ["", "ok\ndone", "okay", "OK", "ready\n"] {
-            assert!(matches!(outcome(other, noise), Outcome::Unknown(_)), "{other}");
+            assert!(
+                matches!(outcome(other, noise), Outcome::Unknown(_)),
+                "{other}"
+            );
         }
     }
 
     #[test]
     fn a_reason_is_the_last_error_message_without_warnings_and_stack_traces() {
-        let stderr = "WARNING: old\npsql: error: FATAL:  password authentication failed\n\tIs it running?\n";
+        let stderr =
+            "WARNING: old\npsql: error: FATAL:  password authentication failed\n\tIs it running?\n";
         let reason = "psql: error: FATAL:  password authentication failed".to_owned();
         assert_eq!(outcome("failed", stderr), Outcome::Failed(reason));
-        let trace = "Exception in thread\n\tat a.Error.b\nCaused by: TimeoutException: late\n\tat c\nbye\n";
-        assert_eq!(outcome("again", trace), Outcome::Again("Caused by: TimeoutException: late".to_owned()));
-        assert_eq!(outcome("failed", "one\ntwo\n"), Outcome::Failed("two".to_owned()));
-        assert_eq!(outcome("failed", ""), Outcome::Failed("no error output".to_owned()));
+        let trace =
+            "Exception in thread\n\tat a.Error.b\nCaused by: TimeoutException: late\n\tat c\nbye\n";
+        assert_eq!(
+            outcome("again", trace),
+            Outcome::Again("Caused by: TimeoutException: late".to_owned())
+        );
+        assert_eq!(
+            outcome("failed", "one\ntwo\n"),
+            Outcome::Failed("two".to_owned())
+        );
+        assert_eq!(
+            outcome("failed", ""),
+            Outcome::Failed("no error output".to_owned())
+        );
     }
 
     #[test]
     fn other_programs_have_only_an_exit_code() {
         let argv = ["sh", "-c", "true"].map(str::to_owned);
-        let ended = |exit_code| Answer::Ended { exit_code, stdout: "x\n".to_owned(), stderr: "Error: no\n".to_owned() };
-        assert_eq!(Outcome::of(&argv, ended(0)), Outcome::Done("x\n".to_owned()));
-        assert_eq!(Outcome::of(&argv, ended(3)), Outcome::Failed("exit code 3: Error: no".to_owned()));
-        assert_eq!(Outcome::of(&argv, Answer::Failed("lost".to_owned())), Outcome::Unknown("lost".to_owned()));
+        let ended = |exit_code| Answer::Ended {
+            exit_code,
+            stdout: "x\n".to_owned(),
+            stderr: "Error: no\n".to_owned(),
+        };
+        assert_eq!(
+            Outcome::of(&argv, ended(0)),
+            Outcome::Done("x\n".to_owned())
+        );
+        assert_eq!(
+            Outcome::of(&argv, ended(3)),
+            Outcome::Failed("exit code 3: Error: no".to_owned())
+        );
+        assert_eq!(
+            Outcome::of(&argv, Answer::Failed("lost".to_owned())),
+            Outcome::Unknown("lost".to_owned())
+        );
     }
 
     #[test]
     fn scripts_and_their_arguments_are_not_in_the_command_that_is_sent() {
         let argv = Script::argv("echo \"$1\"", &["it's", "two\nlines"]);
         let script = Script::of(&argv).expect("a script");
-        let sent = "set -- 'it'\\''s' 'two\nlines'\nexec </dev/null\necho \"$1\"\nkubectl-stateful\n";
+        let sent =
+            "set -- 'it'\\''s' 'two\nlines'\nexec </dev/null\necho \"$1\"\nkubectl-stateful\n";
         assert_eq!(script.input(false), sent);
         assert_eq!(script.input(true), sent.replace("exec </dev/null\n", ""));
         assert!(Script::of(&["sh", "-c", "echo"].map(str::to_owned)).is_none());

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event, Heartbeat, Known, Meta,
-    Namespace, NetworkPolicy, Node, Obstacle, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume,
-    VolumeUsage, Workload,
+    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event,
+    Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Pdb, Pod, PodName, Service,
+    StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
 };
 
 /// All data that was read at one moment.
@@ -59,7 +59,8 @@ pub struct Snapshot {
     pub probes: Vec<ProbeOutput>,
     /// Runs of this program that did not end; `None` if the journals were not read.
     pub runs: Option<Vec<UnfinishedRun>>,
-    /// For each StatefulSet, the member of its database that was promoted last, according to the journals.
+    /// For each StatefulSet, the member of its database that was promoted last, according to the
+    /// journals.
     pub last_promoted: BTreeMap<Uid, PodName>,
     /// Resources that could not be read completely, at most one entry for each.
     pub gaps: Vec<Gap>,
@@ -67,15 +68,28 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// The PVCs of a member that name a PV, each with that PV.
-    pub fn volumes_of(&self, set: &Workload, member: &PodName) -> impl Iterator<Item = (&Claim, &Volume)> {
-        set.claims_of(member).into_iter().filter_map(move |(_, name)| self.volume_of(set, &name))
+    pub fn volumes_of(
+        &self,
+        set: &Workload,
+        member: &PodName,
+    ) -> impl Iterator<Item = (&Claim, &Volume)> {
+        set.claims_of(member)
+            .into_iter()
+            .filter_map(move |(_, name)| self.volume_of(set, &name))
     }
 
     /// A PVC in the namespace of a StatefulSet, with its PV.
     pub fn volume_of(&self, set: &Workload, claim: &str) -> Option<(&Claim, &Volume)> {
-        let claim =
-            self.claims.iter().find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == claim)?;
-        Some((claim, self.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?))
+        let claim = self
+            .claims
+            .iter()
+            .find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == claim)?;
+        Some((
+            claim,
+            self.volumes
+                .iter()
+                .find(|volume| Some(volume.name()) == claim.volume)?,
+        ))
     }
 
     /// Records why a resource could not be read completely. The first reason counts.
@@ -90,16 +104,22 @@ impl Snapshot {
         self.gaps.iter().find(|gap| gap.resource == resource)
     }
 
-    /// Whether a resource was read completely. Otherwise an object that is not in its list may exist.
+    /// Whether a resource was read completely. Otherwise an object that is not in its list may
+    /// exist.
     pub fn has_read(&self, resource: Resource) -> bool {
         self.gap(resource).is_none()
     }
 
     /// The StatefulSets of each database, in the order of their first ones.
     pub fn databases(&self) -> Vec<Vec<&Workload>> {
-        let (mut databases, mut positions) = (Vec::<Vec<&Workload>>::new(), std::collections::HashMap::new());
+        let (mut databases, mut positions) = (
+            Vec::<Vec<&Workload>>::new(),
+            std::collections::HashMap::new(),
+        );
         for set in &self.workloads {
-            let position = *positions.entry((&set.meta.namespace, set.database_name())).or_insert(databases.len());
+            let position = *positions
+                .entry((&set.meta.namespace, set.database_name()))
+                .or_insert(databases.len());
             match databases.get_mut(position) {
                 Some(sets) => sets.push(set),
                 None => databases.push(vec![set]),
@@ -110,13 +130,20 @@ impl Snapshot {
 
     /// The StatefulSets of the database to which one belongs, including itself.
     pub fn database_of(&self, set: &Workload) -> Vec<&Workload> {
-        self.workloads.iter().filter(|other| set.is_in_database_of(other)).collect()
+        self.workloads
+            .iter()
+            .filter(|other| set.is_in_database_of(other))
+            .collect()
     }
 
     /// The pods that these StatefulSets control, in the order of StatefulSets and ordinals.
     pub fn pods_of(&self, sets: &[&Workload]) -> Vec<&Pod> {
         let of_set = |set: &&Workload| {
-            let is_member = |pod: &&Pod| pod.meta.controller().is_some_and(|owner| owner.uid == set.meta.uid);
+            let is_member = |pod: &&Pod| {
+                pod.meta
+                    .controller()
+                    .is_some_and(|owner| owner.uid == set.meta.uid)
+            };
             let mut pods: Vec<&Pod> = self.pods.iter().filter(is_member).collect();
             pods.sort_by_key(|pod| set.ordinal_of(&pod.meta.name));
             pods
@@ -124,48 +151,95 @@ impl Snapshot {
         sets.iter().flat_map(of_set).collect()
     }
 
-    /// Keeps only the databases that have a selected StatefulSet, and returns the other StatefulSets.
+    /// Keeps only the databases that have a selected StatefulSet, and returns the other
+    /// StatefulSets.
     pub fn select(&mut self, is_selected: impl Fn(&Workload) -> bool) -> Vec<Workload> {
         let key = |set: &Workload| (set.meta.namespace.clone(), set.database_name().to_owned());
-        let selected: std::collections::HashSet<_> =
-            self.workloads.iter().filter(|set| is_selected(set)).map(key).collect();
-        self.workloads.extract_if(.., |set| !selected.contains(&key(set))).collect()
+        let selected: std::collections::HashSet<_> = self
+            .workloads
+            .iter()
+            .filter(|set| is_selected(set))
+            .map(key)
+            .collect();
+        self.workloads
+            .extract_if(.., |set| !selected.contains(&key(set)))
+            .collect()
     }
 
-    /// A copy with only the database of a StatefulSet, and without most objects of others, so that it is cheap to analyse again.
+    /// A copy with only the database of a StatefulSet, and without most objects of others, so that
+    /// it is cheap to analyse again.
     pub fn around(&self, set: &Uid) -> Self {
         fn copy<T: Clone>(list: &[T], is_kept: impl Fn(&T) -> bool) -> Vec<T> {
             list.iter().filter(|one| is_kept(one)).cloned().collect()
         }
-        let Some(set) = self.workloads.iter().find(|one| one.meta.uid == *set) else { return Self::default() };
+        let Some(set) = self.workloads.iter().find(|one| one.meta.uid == *set) else {
+            return Self::default();
+        };
         let (sets, namespace) = (self.database_of(set), &set.meta.namespace);
-        let is_own =
-            |of: &Namespace, name: &str| of == namespace && sets.iter().any(|set| name.contains(&set.meta.name));
-        let is_queried =
-            |pod: &&Pod| self.probes.iter().any(|output| output.pod_uid == pod.meta.uid && output.id == POOLER_PROBE);
-        let near = self.pods.iter().filter(|pod| pod.meta.namespace == *namespace);
-        let poolers: Vec<&str> = near.filter(is_queried).map(|pod| pod.meta.name.as_str()).collect();
-        let is_related = |of: &Namespace, name: &str| is_own(of, name) || of == namespace && poolers.contains(&name);
-        let pods = copy(&self.pods, |pod| is_related(&pod.meta.namespace, &pod.meta.name));
-        let is_used = |name: &str| pods.iter().flat_map(|pod| &pod.claims).any(|(_, claim)| claim.as_str() == name);
-        let is_claim = |of: &Namespace, name: &str| is_own(of, name) || of == namespace && is_used(name);
+        let is_own = |of: &Namespace, name: &str| {
+            of == namespace && sets.iter().any(|set| name.contains(&set.meta.name))
+        };
+        let is_queried = |pod: &&Pod| {
+            self.probes
+                .iter()
+                .any(|output| output.pod_uid == pod.meta.uid && output.id == POOLER_PROBE)
+        };
+        let near = self
+            .pods
+            .iter()
+            .filter(|pod| pod.meta.namespace == *namespace);
+        let poolers: Vec<&str> = near
+            .filter(is_queried)
+            .map(|pod| pod.meta.name.as_str())
+            .collect();
+        let is_related = |of: &Namespace, name: &str| {
+            is_own(of, name) || of == namespace && poolers.contains(&name)
+        };
+        let pods = copy(&self.pods, |pod| {
+            is_related(&pod.meta.namespace, &pod.meta.name)
+        });
+        let is_used = |name: &str| {
+            pods.iter()
+                .flat_map(|pod| &pod.claims)
+                .any(|(_, claim)| claim.as_str() == name)
+        };
+        let is_claim =
+            |of: &Namespace, name: &str| is_own(of, name) || of == namespace && is_used(name);
         Self {
             taken_at: self.taken_at,
             workloads: sets.iter().copied().cloned().collect(),
-            claims: copy(&self.claims, |claim| is_claim(&claim.meta.namespace, &claim.meta.name)),
-            volumes: copy(&self.volumes, |pv| pv.claim.iter().any(|pvc| is_claim(&pvc.namespace, pvc.name.as_str()))),
+            claims: copy(&self.claims, |claim| {
+                is_claim(&claim.meta.namespace, &claim.meta.name)
+            }),
+            volumes: copy(&self.volumes, |pv| {
+                pv.claim
+                    .iter()
+                    .any(|pvc| is_claim(&pvc.namespace, pvc.name.as_str()))
+            }),
             classes: self.classes.clone(),
             nodes: self.nodes.clone(),
             attachments: self.attachments.clone(),
             pdbs: copy(&self.pdbs, |pdb| pdb.meta.namespace == *namespace),
             autoscalers: copy(&self.autoscalers, |one| one.meta.namespace == *namespace),
-            services: copy(&self.services, |service| service.meta.namespace == *namespace),
-            endpoints: copy(&self.endpoints, |one| one.pod.iter().any(|pod| is_own(&one.namespace, pod.as_str()))),
-            network_policies: copy(&self.network_policies, |one| one.meta.namespace == *namespace),
+            services: copy(&self.services, |service| {
+                service.meta.namespace == *namespace
+            }),
+            endpoints: copy(&self.endpoints, |one| {
+                one.pod
+                    .iter()
+                    .any(|pod| is_own(&one.namespace, pod.as_str()))
+            }),
+            network_policies: copy(&self.network_policies, |one| {
+                one.meta.namespace == *namespace
+            }),
             events: copy(&self.events, |event| is_own(&event.namespace, &event.name)),
             logs: self.logs.clone(),
-            usage: copy(&self.usage, |usage| is_own(&usage.namespace, usage.pod.as_str())),
-            probes: copy(&self.probes, |output| is_related(&output.namespace, output.pod.as_str())),
+            usage: copy(&self.usage, |usage| {
+                is_own(&usage.namespace, usage.pod.as_str())
+            }),
+            probes: copy(&self.probes, |output| {
+                is_related(&output.namespace, output.pod.as_str())
+            }),
             runs: self.runs.clone(),
             last_promoted: self.last_promoted.clone(),
             gaps: self.gaps.clone(),
@@ -176,20 +250,30 @@ impl Snapshot {
 
     /// Finds a pod. It is known to be deleted only if all pods were read.
     pub fn pod(&self, uid: &Uid) -> Known<Option<&Pod>> {
-        self.found(Resource::Pods, self.pods.iter().find(|pod| pod.meta.uid == *uid))
+        self.found(
+            Resource::Pods,
+            self.pods.iter().find(|pod| pod.meta.uid == *uid),
+        )
     }
 
     /// Finds a PVC. It is known to be deleted only if all PVCs were read.
     pub fn claim(&self, uid: &Uid) -> Known<Option<&Claim>> {
-        self.found(Resource::Claims, self.claims.iter().find(|claim| claim.meta.uid == *uid))
+        self.found(
+            Resource::Claims,
+            self.claims.iter().find(|claim| claim.meta.uid == *uid),
+        )
     }
 
     /// Finds a PV. It is known to be deleted only if all PVs were read.
     pub fn volume(&self, uid: &Uid) -> Known<Option<&Volume>> {
-        self.found(Resource::Volumes, self.volumes.iter().find(|volume| volume.meta.uid == *uid))
+        self.found(
+            Resource::Volumes,
+            self.volumes.iter().find(|volume| volume.meta.uid == *uid),
+        )
     }
 
-    /// The result of a search in the objects of a resource: "not found" is unknown if they were not all read.
+    /// The result of a search in the objects of a resource: "not found" is unknown if they were not
+    /// all read.
     pub fn found<T>(&self, resource: Resource, found: Option<T>) -> Known<Option<T>> {
         match (found, self.gap(resource)) {
             (None, Some(gap)) => Known::unknown(gap.to_string()),
@@ -273,7 +357,12 @@ impl Snapshot {
         by_name(&mut self.services, |service| &service.meta);
         by_name(&mut self.network_policies, |policy| &policy.meta);
         self.endpoints.sort_by(|a, b| {
-            (&a.namespace, &a.service, &a.hostname, &a.pod).cmp(&(&b.namespace, &b.service, &b.hostname, &b.pod))
+            (&a.namespace, &a.service, &a.hostname, &a.pod).cmp(&(
+                &b.namespace,
+                &b.service,
+                &b.hostname,
+                &b.pod,
+            ))
         });
         self.events.sort_by(|a, b| {
             (&a.namespace, &a.kind, &a.name, a.last_seen, &a.message).cmp(&(
@@ -284,9 +373,13 @@ impl Snapshot {
                 &b.message,
             ))
         });
-        self.usage.sort_by(|a, b| (&a.namespace, &a.claim, &a.pod).cmp(&(&b.namespace, &b.claim, &b.pod)));
-        self.probes.sort_by(|a, b| (&a.namespace, &a.pod, &a.id).cmp(&(&b.namespace, &b.pod, &b.id)));
-        self.gaps.sort_by(|a, b| (a.resource, &a.why).cmp(&(b.resource, &b.why)));
+        self.usage.sort_by(|a, b| {
+            (&a.namespace, &a.claim, &a.pod).cmp(&(&b.namespace, &b.claim, &b.pod))
+        });
+        self.probes
+            .sort_by(|a, b| (&a.namespace, &a.pod, &a.id).cmp(&(&b.namespace, &b.pod, &b.id)));
+        self.gaps
+            .sort_by(|a, b| (a.resource, &a.why).cmp(&(b.resource, &b.why)));
     }
 }
 
@@ -325,14 +418,16 @@ pub enum RunState {
     NeedsResume,
     /// It has stopped before a promotion, or cannot be completed, and should be reverted.
     NeedsUndo,
-    /// It is a migration whose member has got another volume, because another user has deleted its PVC.
+    /// It is a migration whose member has got another volume, because another user has deleted its
+    /// PVC.
     NeedsOverride {
         /// The command that returns the member to its data: `resume` or `undo`.
         command: &'static str,
     },
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
     Abandoned {
-        /// Whether the old primary must not start unchanged: the candidate may have been promoted, or has newer data.
+        /// Whether the old primary must not start unchanged: the candidate may have been promoted,
+        /// or has newer data.
         needs_fence: bool,
     },
     /// It is the latest change: a migration that was abandoned after it had evicted the primary.
@@ -437,7 +532,8 @@ impl fmt::Display for Gap {
 
 /// A command that queries an engine in a container.
 ///
-/// Credentials are expanded inside the container, so that no secret is ever on a local command line.
+/// Credentials are expanded inside the container, so that no secret is ever on a local command
+/// line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
     /// Its name, by which the engine finds the output.
@@ -487,9 +583,17 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// Returns the error message of a failed command: the first line that is not a JSON log record, which some print before it.
+    /// Returns the error message of a failed command: the first line that is not a JSON log record,
+    /// which some print before it.
     pub fn error_message(stderr: &str) -> Option<&str> {
-        let lines = || stderr.lines().map(str::trim).filter(|line| !line.is_empty());
-        lines().find(|line| !line.starts_with('{')).or_else(|| lines().next())
+        let lines = || {
+            stderr
+                .lines()
+                .map(str::trim)
+                .filter(|line| !line.is_empty())
+        };
+        lines()
+            .find(|line| !line.starts_with('{'))
+            .or_else(|| lines().next())
     }
 }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClaimName, Condition, Meta, Namespace, Node, PodName, Requirement, Uid, VolumeName};
 
-/// The label of a PV that a member used before its migration, or before that was undone. Its value is [`retained_for`].
+/// The label of a PV that a member used before its migration, or before that was undone. Its value
+/// is [`retained_for`].
 pub const RETAINED_LABEL: &str = "kubectl-stateful.io/retained-for";
 
 /// The label of a retained PV with the kind of its data: [`RetainedData::word`].
@@ -16,23 +17,27 @@ pub const RETAINED_DATA_LABEL: &str = "kubectl-stateful.io/retained-data";
 /// The label of a retained PV with the uid of the PV that has replaced it.
 pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
 
-/// The label of a new PV that has replaced the old one of a member, who may start on it from then on. Its value is the uid of the member's pod
-/// at that time: as long as that pod is pending, the member has not started.
+/// The label of a new PV that has replaced the old one of a member, who may start on it from then
+/// on. Its value is the uid of the member's pod at that time: as long as that pod is pending, the
+/// member has not started.
 pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
 
 /// The label of a fenced PV. Its value is the reclaim policy that the PV had before.
 ///
-/// The fence is a reference to another PVC than that of the member. That PVC is then `Lost`: the scheduler places no pod with it, no kubelet
-/// mounts it, and it cannot get another volume. No Node takes part, because clouds delete those by themselves.
+/// The fence is a reference to another PVC than that of the member. That PVC is then `Lost`: the
+/// scheduler places no pod with it, no kubelet mounts it, and it cannot get another volume. No Node
+/// takes part, because clouds delete those by themselves.
 pub const FENCE_LABEL: &str = "kubectl-stateful.io/fenced";
 
 /// The uid in the reference of a fenced PV. No PVC has it.
 pub const FENCED_UID: &str = "fenced";
 
-/// The annotation of a PVC that has taken over the volume of an older one, with the creation time of that.
+/// The annotation of a PVC that has taken over the volume of an older one, with the creation time
+/// of that.
 pub const DATA_SINCE_ANNOTATION: &str = "kubectl-stateful.io/data-since";
 
-/// The annotation of a fenced PVC with what a helper pod has read on its volume. It ends with the fence.
+/// The annotation of a fenced PVC with what a helper pod has read on its volume. It ends with the
+/// fence.
 pub const POSITION_ANNOTATION: &str = "kubectl-stateful.io/position";
 
 /// Begins the value of [`POSITION_ANNOTATION`] if the helper pod has failed.
@@ -70,23 +75,37 @@ impl RetainedData {
         self.into()
     }
 
-    /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is in use, or superseded itself. Unknown
-    /// data may be unique.
+    /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is
+    /// in use, or superseded itself. Unknown data may be unique.
     pub fn of(volume: &Volume, volumes: &[Volume]) -> Self {
         let labelled = |volume: &Volume| {
-            let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
+            let word = volume
+                .meta
+                .labels
+                .get(RETAINED_DATA_LABEL)
+                .map(String::as_str);
             [Self::Superseded, Self::Copy, Self::Rescued, Self::Replaced]
                 .into_iter()
                 .find(|data| Some(data.word()) == word)
                 .unwrap_or(Self::Unique)
         };
         let successor = |volume: &&Volume| {
-            let uid = volume.meta.labels.get(SUCCESSOR_LABEL).filter(|_| labelled(volume) == Self::Superseded)?;
+            let uid = volume
+                .meta
+                .labels
+                .get(SUCCESSOR_LABEL)
+                .filter(|_| labelled(volume) == Self::Superseded)?;
             volumes.iter().find(|one| one.meta.uid.as_str() == uid)
         };
-        let mut successors = std::iter::successors(successor(&volume), successor).take(volumes.len());
-        let is_orphaned = labelled(volume) == Self::Superseded && !successors.any(|one| one.phase == "Bound");
-        if is_orphaned { Self::Unique } else { labelled(volume) }
+        let mut successors =
+            std::iter::successors(successor(&volume), successor).take(volumes.len());
+        let is_orphaned =
+            labelled(volume) == Self::Superseded && !successors.any(|one| one.phase == "Bound");
+        if is_orphaned {
+            Self::Unique
+        } else {
+            labelled(volume)
+        }
     }
 
     /// Whether some of the data may exist on no other volume.
@@ -97,10 +116,17 @@ impl RetainedData {
     /// Describes the data, as the object of a sentence.
     pub fn describe(self, member: &PodName) -> String {
         match self {
-            Self::Superseded => format!("the data of {member} from before its migration or rebuild"),
+            Self::Superseded => {
+                format!("the data of {member} from before its migration or rebuild")
+            }
             Self::Copy => format!("an unused copy of the data of {member}"),
-            Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
-            Self::Replaced => "the data of a failed member, with any writes that the others never received".to_owned(),
+            Self::Rescued => {
+                format!("a copy of the data of {member}, whose own volume could not be read")
+            }
+            Self::Replaced => {
+                "the data of a failed member, with any writes that the others never received"
+                    .to_owned()
+            }
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }
@@ -118,7 +144,11 @@ const LABEL_LENGTH: usize = 63;
 /// The label value of a member: `NAMESPACE.POD`, or a hash of it if that is too long.
 pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
     let full_name = format!("{namespace}.{pod}");
-    if full_name.len() <= LABEL_LENGTH { full_name } else { short_hash(&full_name) }
+    if full_name.len() <= LABEL_LENGTH {
+        full_name
+    } else {
+        short_hash(&full_name)
+    }
 }
 
 /// 16 hexadecimal digits (FNV-1a).
@@ -137,7 +167,8 @@ pub fn copy_claim_name(claim: &str) -> String {
 pub struct Claim {
     /// Identity, labels, owners.
     pub meta: Meta,
-    /// Whether it has got the volume of another member. The creation time in `meta` is then that of the PVC of that member.
+    /// Whether it has got the volume of another member. The creation time in `meta` is then that of
+    /// the PVC of that member.
     pub is_exchanged: bool,
     /// The value of [`POSITION_ANNOTATION`].
     pub position: Option<String>,
@@ -193,16 +224,31 @@ pub enum Expansion<'a> {
 impl Claim {
     /// The state of its expansion.
     pub fn expansion(&self) -> Expansion<'_> {
-        let condition = |end: &str| self.conditions.iter().find(|one| one.kind.ends_with(end) && one.status == "True");
+        let condition = |end: &str| {
+            self.conditions
+                .iter()
+                .find(|one| one.kind.ends_with(end) && one.status == "True")
+        };
         let error = condition("ResizeError").map(|error| error.message.as_str());
-        let is_smaller = self.capacity_bytes.is_some() && self.capacity_bytes < self.requested_bytes;
-        match (self.resize_status, error, condition("FileSystemResizePending"), condition("Resizing")) {
+        let is_smaller =
+            self.capacity_bytes.is_some() && self.capacity_bytes < self.requested_bytes;
+        match (
+            self.resize_status,
+            error,
+            condition("FileSystemResizePending"),
+            condition("Resizing"),
+        ) {
             (Some(ResizeStatus::Infeasible), ..) => {
                 Expansion::Infeasible(error.unwrap_or("the driver refuses the size"))
             }
             // CSI defines this code for a volume in use.
-            (_, _, Some(pending), _) if error.is_none_or(|error| error.contains("FailedPrecondition")) => {
-                Expansion::AwaitsNode { since: pending.since, needs_remount: error.is_some() }
+            (_, _, Some(pending), _)
+                if error.is_none_or(|error| error.contains("FailedPrecondition")) =>
+            {
+                Expansion::AwaitsNode {
+                    since: pending.since,
+                    needs_remount: error.is_some(),
+                }
             }
             (_, Some(error), ..) => Expansion::Failing(error),
             (None, _, _, None) if !is_smaller => Expansion::Complete,
@@ -214,9 +260,14 @@ impl Claim {
         ClaimName(self.meta.name.clone())
     }
 
-    /// Whether it is from an earlier time than all of `others`, of which there is at least one. Their members may have started empty.
+    /// Whether it is from an earlier time than all of `others`, of which there is at least one.
+    /// Their members may have started empty.
     pub fn predates<'c>(&self, others: impl IntoIterator<Item = &'c Self>) -> bool {
-        let first = others.into_iter().map(|other| other.meta.created).min().flatten();
+        let first = others
+            .into_iter()
+            .map(|other| other.meta.created)
+            .min()
+            .flatten();
         self.meta
             .created
             .zip(first)
@@ -248,7 +299,8 @@ pub struct Volume {
     pub reclaim_policy: String,
     /// The type of storage: the name of a CSI driver, `local`, `hostPath`, `nfs`, ...
     pub source: String,
-    /// Its node affinity: at least one term must match; empty means that it is available on every node.
+    /// Its node affinity: at least one term must match; empty means that it is available on every
+    /// node.
     pub node_terms: Vec<NodeTerm>,
 }
 
@@ -256,7 +308,10 @@ impl Volume {
     /// Whether it belongs to a former primary, which cannot start with it: see [`FENCE_LABEL`].
     pub fn is_fenced(&self) -> bool {
         self.meta.labels.contains_key(FENCE_LABEL)
-            && self.claim.as_ref().is_some_and(|claim| is_fence_reference(claim.name.as_str(), claim.uid.as_str()))
+            && self
+                .claim
+                .as_ref()
+                .is_some_and(|claim| is_fence_reference(claim.name.as_str(), claim.uid.as_str()))
     }
 
     /// Whether its node affinity allows this node.
@@ -266,7 +321,10 @@ impl Volume {
 
     /// Its reclaim policy without a fence.
     pub fn own_reclaim_policy(&self) -> &str {
-        self.meta.labels.get(FENCE_LABEL).unwrap_or(&self.reclaim_policy)
+        self.meta
+            .labels
+            .get(FENCE_LABEL)
+            .unwrap_or(&self.reclaim_policy)
     }
 
     pub fn name(&self) -> VolumeName {
@@ -275,7 +333,8 @@ impl Volume {
 
     /// Its CSI driver; `None` for types that Kubernetes mounts itself.
     pub fn driver(&self) -> Option<&str> {
-        Some(self.source.as_str()).filter(|source| !matches!(*source, "" | "local" | "hostPath" | "nfs" | "other"))
+        Some(self.source.as_str())
+            .filter(|source| !matches!(*source, "" | "local" | "hostPath" | "nfs" | "other"))
     }
 }
 
@@ -294,8 +353,15 @@ impl NodeTerm {
         let empty = self.labels.is_empty() && self.fields.is_empty();
         let fields = || BTreeMap::from([("metadata.name".to_owned(), node.meta.name.clone())]);
         !empty
-            && self.labels.iter().all(|requirement| requirement.matches(&node.meta.labels))
-            && (self.fields.is_empty() || self.fields.iter().all(|requirement| requirement.matches(&fields())))
+            && self
+                .labels
+                .iter()
+                .all(|requirement| requirement.matches(&node.meta.labels))
+            && (self.fields.is_empty()
+                || self
+                    .fields
+                    .iter()
+                    .all(|requirement| requirement.matches(&fields())))
     }
 }
 
@@ -327,7 +393,10 @@ pub struct StorageClass {
 impl StorageClass {
     /// Whether PVCs without a storage class get this one.
     pub fn is_default(&self) -> bool {
-        self.meta.annotations.get("storageclass.kubernetes.io/is-default-class").is_some_and(|value| value == "true")
+        self.meta
+            .annotations
+            .get("storageclass.kubernetes.io/is-default-class")
+            .is_some_and(|value| value == "true")
     }
 }
 
@@ -362,23 +431,27 @@ pub struct VolumeUsage {
 const MIN_TREND_SECONDS: u64 = 300;
 
 impl VolumeUsage {
-    /// Whether the file system is much larger than a PVC of this size, which is then only a directory on it.
+    /// Whether the file system is much larger than a PVC of this size, which is then only a
+    /// directory on it.
     pub fn is_node_disk(&self, claim_bytes: u64) -> bool {
         self.capacity_bytes > claim_bytes.saturating_add(claim_bytes / 2)
     }
 
     /// The usage at which writes fail, in bytes. `df` uses the same base for its percentage.
     pub fn usable_bytes(&self) -> u64 {
-        self.capacity_bytes.saturating_sub(self.reserved_bytes.unwrap_or(0))
+        self.capacity_bytes
+            .saturating_sub(self.reserved_bytes.unwrap_or(0))
     }
 
-    /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not grown.
+    /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not
+    /// grown.
     pub fn extrapolate(&self, earlier: &Self) -> Option<u64> {
         let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs())
             .ok()
             .filter(|time| *time >= MIN_TREND_SECONDS)?;
         let free = self.usable_bytes().saturating_sub(self.used_bytes);
-        free.saturating_mul(seconds).checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
+        free.saturating_mul(seconds)
+            .checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
     }
 }
 
@@ -389,8 +462,12 @@ mod tests {
     #[test]
     fn long_names_have_a_valid_label_value() {
         assert_eq!(retained_for(&"shop".into(), &"db-2".into()), "shop.db-2");
-        let long = |pod: &str| retained_for(&"customer-acme-production-eu-west".into(), &pod.into());
-        let (first, second) = (long("acme-production-postgresql-ha-db-0"), long("acme-production-postgresql-ha-db-1"));
+        let long =
+            |pod: &str| retained_for(&"customer-acme-production-eu-west".into(), &pod.into());
+        let (first, second) = (
+            long("acme-production-postgresql-ha-db-0"),
+            long("acme-production-postgresql-ha-db-1"),
+        );
         assert!(first.len() <= LABEL_LENGTH && first != second, "{first}");
     }
 }

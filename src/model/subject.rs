@@ -9,7 +9,8 @@ use super::{ClaimName, Node, NodeName, Pod, PodName, Volume, VolumeName, Workloa
 /// The object that a finding is about.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Subject {
-    /// A database of several StatefulSets. Otherwise its only StatefulSet stands for it: see [`Workload::database_subject`].
+    /// A database of several StatefulSets. Otherwise its only StatefulSet stands for it: see
+    /// [`Workload::database_subject`].
     Database(String),
     Set(WorkloadName),
     Pod(PodName),
@@ -63,7 +64,11 @@ impl Subject {
             Self::Autoscaler(_) => ("horizontalpodautoscaler", "hpa", "HPAs"),
             Self::Unread(_) => return None,
         };
-        Some(Nouns { resource, short, plural })
+        Some(Nouns {
+            resource,
+            short,
+            plural,
+        })
     }
 
     pub fn is_pod(&self, pod: &PodName) -> bool {
@@ -72,7 +77,10 @@ impl Subject {
 
     /// As scripts read it: `persistentvolumeclaim/data-db-0`.
     pub fn id(&self) -> String {
-        self.nouns().map_or_else(|| self.name().to_owned(), |nouns| format!("{}/{}", nouns.resource, self.name()))
+        self.nouns().map_or_else(
+            || self.name().to_owned(),
+            |nouns| format!("{}/{}", nouns.resource, self.name()),
+        )
     }
 }
 

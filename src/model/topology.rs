@@ -15,7 +15,8 @@ pub struct Recognised {
     pub engine: String,
     /// The engine's display name.
     pub title: String,
-    /// How it was detected, as a fragment: "image postgres:15", "--engine", "annotation kubectl-stateful.io/engine".
+    /// How it was detected, as a fragment: "image postgres:15", "--engine", "annotation
+    /// kubectl-stateful.io/engine".
     pub by: String,
     /// Whether ports are the only evidence.
     #[serde(skip)]
@@ -28,7 +29,8 @@ pub struct Recognised {
 pub struct Topology {
     /// The server's version.
     pub version: Known<String>,
-    /// Whether no member accepts writes, none will by itself, and the engine can start the cluster from one member.
+    /// Whether no member accepts writes, none will by itself, and the engine can start the cluster
+    /// from one member.
     #[serde(skip)]
     pub has_lost_majority: bool,
     /// One member for every pod of the database, in the order of ordinals.
@@ -42,9 +44,11 @@ pub struct Topology {
     pub slots: Vec<Slot>,
     /// Members without a pod in this database, by the engine's name.
     pub members_without_pod: Known<Vec<String>>,
-    /// The IDs by which the engine's own commands remove members, by the engine's names of these members.
+    /// The IDs by which the engine's own commands remove members, by the engine's names of these
+    /// members.
     pub member_ids: BTreeMap<String, String>,
-    /// The names or addresses in the engine's own list of members, if [`Self::members_without_pod`] omits those that are up.
+    /// The names or addresses in the engine's own list of members, if [`Self::members_without_pod`]
+    /// omits those that are up.
     pub listed_hosts: Vec<String>,
     /// The primary outside this database that all members replicate from, by the engine's name.
     pub upstream: Option<String>,
@@ -52,10 +56,12 @@ pub struct Topology {
     pub title: Option<String>,
     /// A summary of the cluster in the engine's terms: "cluster logs green, elected master es-1".
     pub cluster: Option<String>,
-    /// The data and the votes that members share. The same part may be listed as each of its members reports it.
+    /// The data and the votes that members share. The same part may be listed as each of its
+    /// members reports it.
     #[serde(skip)]
     pub parts: Vec<Part>,
-    /// Reasons not to take a member down that do not follow from the copies of a part. Each is `about` its member.
+    /// Reasons not to take a member down that do not follow from the copies of a part. Each is
+    /// `about` its member.
     pub objections: Vec<Objection>,
     /// Engine-specific findings.
     pub findings: Vec<Finding>,
@@ -68,7 +74,8 @@ pub enum Authority {
     Template(RoleVariable),
     /// Each member keeps its role on its volume, as far as is known.
     DataDirectory,
-    /// A failover manager: Patroni, Sentinel, Redis Cluster, Group Replication. A template may still set the role with which a pod starts.
+    /// A failover manager: Patroni, Sentinel, Redis Cluster, Group Replication. A template may
+    /// still set the role with which a pod starts.
     Manager(Option<RoleVariable>),
     /// The members elect their primary or leader.
     Election,
@@ -90,7 +97,10 @@ impl Topology {
     pub fn unknown(pods: impl IntoIterator<Item = PodName>, why: &str) -> Self {
         Self {
             version: Known::unknown(why),
-            members: pods.into_iter().map(|pod| Member::unknown(pod, why)).collect(),
+            members: pods
+                .into_iter()
+                .map(|pod| Member::unknown(pod, why))
+                .collect(),
             authority: Authority::Unknown,
             has_lost_majority: false,
             sync: None,
@@ -114,53 +124,75 @@ impl Topology {
 
     /// The engine's finding of a kind about the member of a pod.
     pub fn finding_about(&self, pod: &PodName, code: Code) -> Option<&Finding> {
-        self.findings.iter().find(|one| one.code == code && one.subject.is_pod(pod))
+        self.findings
+            .iter()
+            .find(|one| one.code == code && one.subject.is_pod(pod))
     }
 
     /// Whether the role of a pod's member is known.
     pub fn has_role(&self, pod: &PodName) -> bool {
-        self.member(pod).is_some_and(|member| member.role.value().is_some())
+        self.member(pod)
+            .is_some_and(|member| member.role.value().is_some())
     }
 
     /// Whether there is one primary, which nothing replaces or demotes by itself.
     pub fn has_manual_roles(&self) -> bool {
-        matches!(self.authority, Authority::Template(_) | Authority::DataDirectory)
+        matches!(
+            self.authority,
+            Authority::Template(_) | Authority::DataDirectory
+        )
     }
 
-    /// Whether a failover manager decides who accepts writes, so that an old primary may start again at any time.
+    /// Whether a failover manager decides who accepts writes, so that an old primary may start
+    /// again at any time.
     pub fn has_failover_manager(&self) -> bool {
         matches!(self.authority, Authority::Manager(_))
     }
 
     /// Whether all members are equal: such a cluster has no primary and needs none.
     pub fn is_peer_cluster(&self) -> bool {
-        Role::are_peers(self.members.iter().filter_map(|member| member.role.value().copied()))
+        Role::are_peers(
+            self.members
+                .iter()
+                .filter_map(|member| member.role.value().copied()),
+        )
     }
 
     /// Whether the members have the data of different clusters.
     pub fn has_several_clusters(&self) -> bool {
-        let mut ids = self.members.iter().filter_map(|member| member.system_id.as_ref());
-        ids.next().is_some_and(|first| ids.any(|other| other != first))
+        let mut ids = self
+            .members
+            .iter()
+            .filter_map(|member| member.system_id.as_ref());
+        ids.next()
+            .is_some_and(|first| ids.any(|other| other != first))
     }
 
-    /// Whether different clusters make it unknown which members are copies of each other. In one StatefulSet with a primary, that decides.
+    /// Whether different clusters make it unknown which members are copies of each other. In one
+    /// StatefulSet with a primary, that decides.
     pub fn has_unrelated_members(&self, workload: &Workload) -> bool {
         (workload.database.is_some() || self.is_peer_cluster()) && self.has_several_clusters()
     }
 
     /// The members that are the primary, or the leader of their peers.
     pub fn leaders(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| member.is_leader || member.role == Known::Value(Role::Primary))
+        self.members
+            .iter()
+            .filter(|member| member.is_leader || member.role == Known::Value(Role::Primary))
     }
 
     /// The members that accept writes.
     pub fn serving(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| matches!(member.role, Known::Value(Role::Primary | Role::Peer)))
+        self.members
+            .iter()
+            .filter(|member| matches!(member.role, Known::Value(Role::Primary | Role::Peer)))
     }
 
     /// The members that report the primary role.
     pub fn primaries(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| member.role == Known::Value(Role::Primary))
+        self.members
+            .iter()
+            .filter(|member| member.role == Known::Value(Role::Primary))
     }
 }
 
@@ -173,12 +205,14 @@ pub struct Member {
     /// The engine's name of the member, if it differs from the pod's.
     pub name: Option<String>,
     pub role: Known<Role>,
-    /// Why its server could not be queried, if that is why its role is unknown. The server may be well.
+    /// Why its server could not be queried, if that is why its role is unknown. The server may be
+    /// well.
     #[serde(skip)]
     pub obstacle: Option<Obstacle>,
     /// Whether it is the elected leader of peers. Stopping it causes an election.
     pub is_leader: bool,
-    /// Its state in the engine's own tools, in one word: `UN` in a ring, `dimr` for the roles of a node.
+    /// Its state in the engine's own tools, in one word: `UN` in a ring, `dimr` for the roles of a
+    /// node.
     pub shown_as: Option<String>,
     /// Its part of the data, if members have different parts: "4 shards".
     pub share: Option<String>,
@@ -186,7 +220,8 @@ pub struct Member {
     pub lag: Option<Lag>,
     /// Whether it receives changes now; `None` if it does not replicate from another member.
     pub receiving: Option<Known<bool>>,
-    /// The host from which it is configured to replicate, also while it is disconnected; `None` if the engine does not report one.
+    /// The host from which it is configured to replicate, also while it is disconnected; `None` if
+    /// the engine does not report one.
     pub source: Option<String>,
     /// Whether a server responds at its source that has another history than the primary.
     pub has_foreign_source: bool,
@@ -203,7 +238,8 @@ pub struct Member {
     /// For one of several primaries: the data that the others lack, as the object of a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unshared: Option<String>,
-    /// Whether commits wait for it; `None` for a primary, or if the engine has no synchronous replication.
+    /// Whether commits wait for it; `None` for a primary, or if the engine has no synchronous
+    /// replication.
     pub sync: Option<SyncState>,
     /// Its client sessions.
     pub sessions: Known<Sessions>,
@@ -224,7 +260,8 @@ pub struct Member {
     /// Whether it is known to have no data at present.
     #[serde(skip)]
     pub is_empty: bool,
-    /// Whether it has neither data nor a vote any more. Engines whose members are removed manually report this.
+    /// Whether it has neither data nor a vote any more. Engines whose members are removed manually
+    /// report this.
     pub is_removed: Known<bool>,
 }
 
@@ -277,17 +314,19 @@ pub enum Role {
     StandbyLeader,
     /// One of several equal members. Each accepts writes for all data, or for its own part.
     Peer,
-    /// Is running but takes no part in the cluster (decommissioned, drained, without a master). Accepts no writes.
+    /// Is running but takes no part in the cluster (decommissioned, drained, without a master).
+    /// Accepts no writes.
     Detached,
 }
 
 impl Role {
-    /// Whether the known roles are those of a cluster of equal members. Detached members occur in every kind of cluster, so they only count
-    /// if there is no other role.
+    /// Whether the known roles are those of a cluster of equal members. Detached members occur in
+    /// every kind of cluster, so they only count if there is no other role.
     pub fn are_peers(roles: impl Iterator<Item = Self>) -> bool {
         let roles: Vec<Self> = roles.collect();
         let has = |expected: &[Self]| roles.iter().any(|role| expected.contains(role));
-        has(&[Self::Peer]) || has(&[Self::Detached]) && !has(&[Self::Primary, Self::Replica, Self::StandbyLeader])
+        has(&[Self::Peer])
+            || has(&[Self::Detached]) && !has(&[Self::Primary, Self::Replica, Self::StandbyLeader])
     }
 
     /// The name of the role on screens.
@@ -303,7 +342,8 @@ impl Role {
 pub struct Lag {
     /// The amount of changes that it has not applied yet, in bytes.
     pub bytes: Known<u64>,
-    /// The age of the latest change that it has applied, in milliseconds; zero if it has applied everything.
+    /// The age of the latest change that it has applied, in milliseconds; zero if it has applied
+    /// everything.
     pub delay_ms: Known<u64>,
     /// Whether replication positions are timestamps, so that the delay covers all missing changes.
     #[serde(skip)]
@@ -314,11 +354,16 @@ impl Lag {
     /// The lag of a replica that has applied everything.
     pub const NONE: Self = Self::new(Known::Value(0), Known::Value(0));
 
-    /// The delay up to which such a replica counts as up to date: the default of MongoDB's flow control.
+    /// The delay up to which such a replica counts as up to date: the default of MongoDB's flow
+    /// control.
     const MAX_DELAY_MS: u64 = 10_000;
 
     pub const fn new(bytes: Known<u64>, delay_ms: Known<u64>) -> Self {
-        Self { bytes, delay_ms, is_by_timestamps: false }
+        Self {
+            bytes,
+            delay_ms,
+            is_by_timestamps: false,
+        }
     }
 
     pub fn unknown(why: impl Into<String>) -> Self {
@@ -329,12 +374,21 @@ impl Lag {
     /// Creates a lag from the difference between the timestamps of the primary and the replica.
     pub fn of_timestamps(delay_ms: u64) -> Self {
         let bytes = Known::unknown("the engine reports lag only as time");
-        Self { bytes, delay_ms: Known::Value(delay_ms), is_by_timestamps: true }
+        Self {
+            bytes,
+            delay_ms: Known::Value(delay_ms),
+            is_by_timestamps: true,
+        }
     }
 
-    /// Whether it was measured by timestamps, and is short. Other delays prove nothing: they omit changes that were not received yet.
+    /// Whether it was measured by timestamps, and is short. Other delays prove nothing: they omit
+    /// changes that were not received yet.
     pub fn is_short_delay(&self) -> bool {
-        self.is_by_timestamps && self.delay_ms.value().is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
+        self.is_by_timestamps
+            && self
+                .delay_ms
+                .value()
+                .is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
     }
 }
 
@@ -369,7 +423,10 @@ pub struct SyncRule {
 impl SyncRule {
     /// The number of confirming replicas, if it is known to be too low for a commit.
     pub fn too_few(&self) -> Option<u32> {
-        self.confirming.value().copied().filter(|confirming| *confirming < self.wanted)
+        self.confirming
+            .value()
+            .copied()
+            .filter(|confirming| *confirming < self.wanted)
     }
 }
 

@@ -25,6 +25,8 @@ pub struct StrandedPod {
 impl StrandedPod {
     /// Whether it tolerates a taint.
     pub fn survives_eviction(&self, taint: &Taint) -> bool {
-        self.tolerations.iter().any(|toleration| toleration.covers(taint))
+        self.tolerations
+            .iter()
+            .any(|toleration| toleration.covers(taint))
     }
 }

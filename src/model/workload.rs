@@ -7,10 +7,12 @@ use itertools::Itertools;
 use super::ClaimName;
 use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, Subject, WorkloadName};
 
-/// The annotation of a StatefulSet with the name of its database. It overrides every other evidence.
+/// The annotation of a StatefulSet with the name of its database. It overrides every other
+/// evidence.
 pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
 
-/// The annotation of a StatefulSet with its own update strategy, as JSON, while `rollout` has set `OnDelete`.
+/// The annotation of a StatefulSet with its own update strategy, as JSON, while `rollout` has set
+/// `OnDelete`.
 pub const STRATEGY_ANNOTATION: &str = "kubectl-stateful.io/update-strategy";
 
 /// A database whose members run in several StatefulSets of one namespace.
@@ -22,7 +24,8 @@ pub struct Database {
     pub name: String,
     /// Why its StatefulSets belong together: "Helm release orders".
     pub grouped_by: String,
-    /// Whether only the answers of its members show that. They may not, after a failure or a switchover.
+    /// Whether only the answers of its members show that. They may not, after a failure or a
+    /// switchover.
     pub is_inferred: bool,
 }
 
@@ -65,17 +68,23 @@ pub struct Workload {
 impl Workload {
     /// The name of its database.
     pub fn database_name(&self) -> &str {
-        self.database.as_ref().map_or(&self.meta.name, |database| &database.name)
+        self.database
+            .as_ref()
+            .map_or(&self.meta.name, |database| &database.name)
     }
 
-    /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
+    /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other
+    /// StatefulSet.
     pub fn database_display(&self) -> String {
         self.database_subject().to_string()
     }
 
     /// The subject of findings about its database as a whole.
     pub fn database_subject(&self) -> Subject {
-        self.database.as_ref().map_or_else(|| self.into(), |database| Subject::Database(database.name.clone()))
+        self.database.as_ref().map_or_else(
+            || self.into(),
+            |database| Subject::Database(database.name.clone()),
+        )
     }
 
     /// Whether both are the same StatefulSet, or belong to the same database.
@@ -83,45 +92,93 @@ impl Workload {
         self.meta.namespace == other.meta.namespace && self.database_name() == other.database_name()
     }
 
-    /// Whether its annotation declares that its pod template never changes the role of an existing member.
+    /// Whether its annotation declares that its pod template never changes the role of an existing
+    /// member.
     pub fn keeps_role(&self) -> bool {
-        self.meta.annotations.get("kubectl-stateful.io/keeps-role").is_some_and(|value| value == "true")
+        self.meta
+            .annotations
+            .get("kubectl-stateful.io/keeps-role")
+            .is_some_and(|value| value == "true")
     }
 
     /// The grace period of its pods, in seconds.
     pub fn grace_seconds(&self) -> u32 {
         const DEFAULT: u32 = 30;
-        self.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(DEFAULT)
+        self.template
+            .grace_seconds
+            .and_then(|seconds| u32::try_from(seconds).ok())
+            .unwrap_or(DEFAULT)
     }
 
-    /// The variable by which the image sets the role of its member at every start, as those of Bitnami do.
+    /// The variable by which the image sets the role of its member at every start, as those of
+    /// Bitnami do.
     pub fn role_variable(&self) -> Option<&str> {
         let sets_role = |name: &&String| {
             name.ends_with("_REPLICATION_MODE")
-                || ["REDIS_MASTER_HOST", "VALKEY_PRIMARY_HOST", "VALKEY_MASTER_HOST"].contains(&name.as_str())
+                || [
+                    "REDIS_MASTER_HOST",
+                    "VALKEY_PRIMARY_HOST",
+                    "VALKEY_MASTER_HOST",
+                ]
+                .contains(&name.as_str())
         };
-        self.template.containers.iter().flat_map(|container| &container.env_names).find(sets_role).map(String::as_str)
+        self.template
+            .containers
+            .iter()
+            .flat_map(|container| &container.env_names)
+            .find(sets_role)
+            .map(String::as_str)
     }
 
-    /// The PVCs that only this member uses, each with the name of its volume: those of the templates, or else the plain ones of an only member.
+    /// The PVCs that only this member uses, each with the name of its volume: those of the
+    /// templates, or else the plain ones of an only member.
     pub fn claims_of(&self, member: &PodName) -> Vec<(&str, String)> {
-        let plain = self.plain_claims.iter().filter(|_| self.claim_templates.is_empty() && self.replicas <= 1);
-        let templates =
-            self.claim_templates.iter().map(|template| (template.name.as_str(), format!("{}-{member}", template.name)));
-        templates.chain(plain.map(|(volume, claim)| (volume.as_str(), claim.0.clone()))).collect()
+        let plain = self
+            .plain_claims
+            .iter()
+            .filter(|_| self.claim_templates.is_empty() && self.replicas <= 1);
+        let templates = self.claim_templates.iter().map(|template| {
+            (
+                template.name.as_str(),
+                format!("{}-{member}", template.name),
+            )
+        });
+        templates
+            .chain(plain.map(|(volume, claim)| (volume.as_str(), claim.0.clone())))
+            .collect()
     }
 
-    /// Describes the init containers that can write to a volume of a container: "clone writes to volume data".
+    /// Describes the init containers that can write to a volume of a container: "clone writes to
+    /// volume data".
     pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {
         let is_writable = |volume: &str| {
-            self.claim_templates.iter().any(|template| template.name == volume)
-                || self.template.ephemeral_volumes.iter().any(|ephemeral| ephemeral.name == volume)
+            self.claim_templates
+                .iter()
+                .any(|template| template.name == volume)
+                || self
+                    .template
+                    .ephemeral_volumes
+                    .iter()
+                    .any(|ephemeral| ephemeral.name == volume)
         };
-        let mounts =
-            || self.template.containers.iter().filter(|one| one.name == *container).flat_map(|one| &one.mounts);
-        let is_shared = |volume: &str| is_writable(volume) && mounts().any(|(own, _)| own == volume);
-        let shared = self.template.init_mounts.iter().filter(|(_, volume)| is_shared(volume));
-        shared.unique_by(|(init, _)| init).map(|(init, volume)| format!("{init} writes to volume {volume}")).collect()
+        let mounts = || {
+            self.template
+                .containers
+                .iter()
+                .filter(|one| one.name == *container)
+                .flat_map(|one| &one.mounts)
+        };
+        let is_shared =
+            |volume: &str| is_writable(volume) && mounts().any(|(own, _)| own == volume);
+        let shared = self
+            .template
+            .init_mounts
+            .iter()
+            .filter(|(_, volume)| is_shared(volume));
+        shared
+            .unique_by(|(init, _)| init)
+            .map(|(init, volume)| format!("{init} writes to volume {volume}"))
+            .collect()
     }
 
     /// Whether a user means it by this name: its own, or that of its database.
@@ -131,13 +188,22 @@ impl Workload {
 
     /// Whether it should have a pod of this name.
     pub fn has_member(&self, pod: &str) -> bool {
-        self.ordinal_of(pod).is_some_and(|ordinal| self.ordinals().contains(&ordinal))
+        self.ordinal_of(pod)
+            .is_some_and(|ordinal| self.ordinals().contains(&ordinal))
     }
 
     /// Its Helm release. `helm template`, as in Argo CD, leaves only the labels.
     pub fn release(&self) -> Option<&str> {
-        let label = || ["app.kubernetes.io/instance", "release"].iter().find_map(|key| self.template.labels.get(*key));
-        self.meta.annotations.get("meta.helm.sh/release-name").or_else(label).map(String::as_str)
+        let label = || {
+            ["app.kubernetes.io/instance", "release"]
+                .iter()
+                .find_map(|key| self.template.labels.get(*key))
+        };
+        self.meta
+            .annotations
+            .get("meta.helm.sh/release-name")
+            .or_else(label)
+            .map(String::as_str)
     }
 
     pub fn name(&self) -> WorkloadName {
@@ -156,7 +222,10 @@ impl Workload {
 
     /// The ordinal in a pod's name; `None` if the name does not belong to this StatefulSet.
     pub fn ordinal_of(&self, pod: &str) -> Option<u32> {
-        parse_ordinal(pod.strip_prefix(self.meta.name.as_str())?.strip_prefix('-')?)
+        parse_ordinal(
+            pod.strip_prefix(self.meta.name.as_str())?
+                .strip_prefix('-')?,
+        )
     }
 
     /// `statefulset/NAME`.
@@ -164,19 +233,23 @@ impl Workload {
         format!("statefulset/{}", self.meta.name)
     }
 
-    /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts from the first ordinal.
+    /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts
+    /// from the first ordinal.
     pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
         matches!(self.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < self.first_ordinal.saturating_add(partition))
     }
 
     /// Whether `rollout` has set `OnDelete`, and has not restored the update strategy yet.
     pub fn is_rollout_held(&self) -> bool {
-        self.update == UpdateStrategy::OnDelete && self.meta.annotations.contains_key(STRATEGY_ANNOTATION)
+        self.update == UpdateStrategy::OnDelete
+            && self.meta.annotations.contains_key(STRATEGY_ANNOTATION)
     }
 
     /// Whether its status refers to its current spec.
     pub fn is_observed(&self) -> bool {
-        self.status.observed_generation.is_none_or(|observed| observed >= self.generation)
+        self.status
+            .observed_generation
+            .is_none_or(|observed| observed >= self.generation)
     }
 
     /// The reference by which its pods name it as their controller.
@@ -194,8 +267,9 @@ impl Workload {
 
 /// Parses an ordinal as the controller writes it: decimal, without sign or leading zeros.
 pub fn parse_ordinal(text: &str) -> Option<u32> {
-    let plain =
-        !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
+    let plain = !text.is_empty()
+        && text.bytes().all(|byte| byte.is_ascii_digit())
+        && (text == "0" || !text.starts_with('0'));
     plain.then(|| text.parse().ok()).flatten()
 }
 
@@ -227,7 +301,10 @@ pub enum UpdateStrategy {
 
 impl Default for UpdateStrategy {
     fn default() -> Self {
-        Self::RollingUpdate { partition: 0, max_unavailable: None }
+        Self::RollingUpdate {
+            partition: 0,
+            max_unavailable: None,
+        }
     }
 }
 
@@ -250,7 +327,8 @@ pub struct PodTemplate {
     pub annotations: BTreeMap<String, String>,
     /// The containers, without init containers.
     pub containers: Vec<ContainerSpec>,
-    /// The volumes that init containers mount for writing: name of the container and of the volume. Sidecars are left out.
+    /// The volumes that init containers mount for writing: name of the container and of the volume.
+    /// Sidecars are left out.
     pub init_mounts: Vec<(ContainerName, String)>,
     /// Volumes in the template that are not backed by a PVC.
     pub ephemeral_volumes: Vec<EphemeralVolume>,
@@ -260,7 +338,8 @@ pub struct PodTemplate {
     pub grace_seconds: Option<i64>,
 }
 
-/// A container, as far as it is needed to detect an engine. Values of environment variables are never kept.
+/// A container, as far as it is needed to detect an engine. Values of environment variables are
+/// never kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct ContainerSpec {
@@ -276,19 +355,23 @@ pub struct ContainerSpec {
     pub env_names: Vec<String>,
     /// Its volume mounts: volume name and path.
     pub mounts: Vec<(String, String)>,
-    /// The mount paths that show only a part of their volume, each with its `subPath` or `subPathExpr`.
+    /// The mount paths that show only a part of their volume, each with its `subPath` or
+    /// `subPathExpr`.
     pub sub_paths: BTreeMap<String, String>,
     /// The data directory, if `PGDATA`, `--datadir` or `--data-dir` sets it.
     pub data_directory: Option<String>,
-    /// The options of etcd for the TLS between its members, without their prefix `--peer-`: `cert-file=/tls/peer.crt`.
+    /// The options of etcd for the TLS between its members, without their prefix `--peer-`:
+    /// `cert-file=/tls/peer.crt`.
     pub peer_options: Vec<String>,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
     /// Whether that probe asks for the role, so that a Service of all members leads to the primary.
     pub is_ready_only_as_primary: bool,
-    /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in `args`, may do anything.
+    /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in
+    /// `args`, may do anything.
     pub uses_image_entrypoint: bool,
-    /// Whether it has an option for disaster recovery with which etcd or Galera starts without the other members.
+    /// Whether it has an option for disaster recovery with which etcd or Galera starts without the
+    /// other members.
     pub forces_new_cluster: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Conditions as data. Each family has a file in `planner/checks` with its text, what it reads, and its judgement.
+//! Conditions as data. Each family has a file in `planner/checks` with its text, what it reads, and
+//! its judgement.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ pub enum Check {
         exception: Box<Self>,
         check: Box<Self>,
     },
-    /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
+    /// A member has received no data since it was drained. Remaining data fails the check
+    /// immediately, because the drain has ended.
     StillEmpty(Box<Self>),
 }
 
@@ -75,7 +77,8 @@ pub enum SetHas {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PodIs {
     Deleted,
-    /// Deleted, for a plan that needs the confirmation of the kubelet: it fails once the node is not ready.
+    /// Deleted, for a plan that needs the confirmation of the kubelet: it fails once the node is
+    /// not ready.
     Stopped,
     /// Terminating or deleted.
     Terminating,
@@ -123,8 +126,12 @@ pub enum MemberIs {
         claims: Vec<ObjectRef>,
     },
     /// Like `ScheduledOn`, and ready.
-    RunningOn { to: Option<NodeName>, claims: Vec<ObjectRef> },
-    /// Not known to be unable to start, as with a crash loop. It ends a wait that could only time out.
+    RunningOn {
+        to: Option<NodeName>,
+        claims: Vec<ObjectRef>,
+    },
+    /// Not known to be unable to start, as with a crash loop. It ends a wait that could only time
+    /// out.
     NotFailing,
     /// With a ready pod.
     Ready,
@@ -142,7 +149,8 @@ pub enum ClaimIs {
     Deleted,
     /// Of the size of the plan, or its file system grows only at the next mount.
     Expanded,
-    /// Larger than this many bytes as the kubelet measures it, or its file system grows only at the next mount.
+    /// Larger than this many bytes as the kubelet measures it, or its file system grows only at the
+    /// next mount.
     GrownBeyond(u64),
 }
 
@@ -174,9 +182,19 @@ pub enum NodeIs {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum RouteIs {
     /// A Service selects pods by this label.
-    Selecting { service: ObjectRef, key: String, value: String },
-    /// A Service without selector lists the current address of the member `to`, and no longer the address `not`.
-    Addressing { service: String, list: AddressList, to: PodName, not: String },
+    Selecting {
+        service: ObjectRef,
+        key: String,
+        value: String,
+    },
+    /// A Service without selector lists the current address of the member `to`, and no longer the
+    /// address `not`.
+    Addressing {
+        service: String,
+        list: AddressList,
+        to: PodName,
+        not: String,
+    },
     /// No Service sends writes to this member.
     Avoiding(PodName),
 }
@@ -194,7 +212,8 @@ pub enum RolesHave {
         /// Whether it also holds if a failover manager assigns the roles.
         unless_managed: bool,
     },
-    /// No successor of a primary that was stopped, so that it can start again. Also holds once it responds.
+    /// No successor of a primary that was stopped, so that it can start again. Also holds once it
+    /// responds.
     NoSuccessorOf(PodName),
     /// A primary among these members, or else no other member that may accept writes.
     NoUnknownExcept(Vec<PodName>),
@@ -217,7 +236,8 @@ pub enum SafeTo {
     Promote(PodName),
     /// Continue a switchover to this candidate: it needs no more overrides than its plan has.
     ContinuePromotion(PodName),
-    /// Stop a failed primary: it has no more unreplicated transactions than the plan announced. Once its pod is deleted, nothing can be measured.
+    /// Stop a failed primary: it has no more unreplicated transactions than the plan announced.
+    /// Once its pod is deleted, nothing can be measured.
     Lose {
         pod: ObjectRef,
         transactions: u64,
@@ -254,19 +274,29 @@ pub struct EngineCheck {
 }
 
 impl EngineCheck {
-    /// The parameter with a replication position that a member had when the plan was made. Equivalent plans may differ in it.
+    /// The parameter with a replication position that a member had when the plan was made.
+    /// Equivalent plans may differ in it.
     pub const MINIMUM: &str = "minimum";
 
-    /// The code of the check that the candidate of a promotion still has its data. It must hold until the end of the run.
+    /// The code of the check that the candidate of a promotion still has its data. It must hold
+    /// until the end of the run.
     pub const HAS_DATA: &str = "has-data";
 
-    /// The code of the check that a failover manager reports the primary, and is not replacing it. An undo requires it as well.
+    /// The code of the check that a failover manager reports the primary, and is not replacing it.
+    /// An undo requires it as well.
     pub const REPORTED_AS_PRIMARY: &str = "reported-as-master";
 
     /// Creates a check with its parameters.
     pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {
-        let params = params.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        Self { code: code.to_owned(), params, description: description.into() }
+        let params = params
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
+        Self {
+            code: code.to_owned(),
+            params,
+            description: description.into(),
+        }
     }
 
     /// Returns a parameter; empty if there is none of that name.

@@ -2,10 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, WorkloadRef};
+use super::{
+    Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, WorkloadRef,
+};
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
-/// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
+/// One change to the cluster. Objects are identified by uid, so that a new object of the same name
+/// is never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Effect {
@@ -24,9 +27,16 @@ pub enum Effect {
         description: String,
         operation: Operation,
     },
-    /// Repeats a command in a container while it reports `again`, or, without a script, until it succeeds.
-    Poll { pod: ObjectRef, container: ContainerName, description: String, operation: Operation },
-    /// Pipes the output of a command into a command in another pod. It may be a secret, so it is only held in memory.
+    /// Repeats a command in a container while it reports `again`, or, without a script, until it
+    /// succeeds.
+    Poll {
+        pod: ObjectRef,
+        container: ContainerName,
+        description: String,
+        operation: Operation,
+    },
+    /// Pipes the output of a command into a command in another pod. It may be a secret, so it is
+    /// only held in memory.
     Pipe {
         /// The command that writes the output.
         from: Process,
@@ -34,8 +44,8 @@ pub enum Effect {
         into: Process,
         description: String,
     },
-    /// Like `Pipe`, into a pod that does not exist yet when the plan is made. It is identified by the volumes it mounts: no two pods
-    /// mount them.
+    /// Like `Pipe`, into a pod that does not exist yet when the plan is made. It is identified by
+    /// the volumes it mounts: no two pods mount them.
     PipeToNewPod {
         /// The command that writes the output.
         from: Process,
@@ -46,17 +56,22 @@ pub enum Effect {
         /// The command that reads.
         operation: Operation,
     },
-    /// Runs two commands at the same time. Both are started before either acts, to keep the interruption short.
+    /// Runs two commands at the same time. Both are started before either acts, to keep the
+    /// interruption short.
     Coordinate {
         /// The command that waits for the effect of the other one. It prints `ready` once it does.
         waiter: Process,
-        /// The command that acts. It prints `ready`, and does nothing before it reads a line from stdin.
+        /// The command that acts. It prints `ready`, and does nothing before it reads a line from
+        /// stdin.
         trigger: Process,
         description: String,
     },
-    /// Runs commands in connection poolers, all at the same time, and repeats them while one reports `again`. A pooler whose pod is gone
-    /// holds no clients, and is skipped.
-    Poolers { commands: Vec<Process>, description: String },
+    /// Runs commands in connection poolers, all at the same time, and repeats them while one
+    /// reports `again`. A pooler whose pod is gone holds no clients, and is skipped.
+    Poolers {
+        commands: Vec<Process>,
+        description: String,
+    },
     /// Changes a label in a Service's selector, if it still has the old value.
     SetServiceSelector {
         service: ObjectRef,
@@ -94,7 +109,8 @@ pub enum Effect {
         /// The new value.
         value: String,
     },
-    /// Sets the update strategy of a StatefulSet to `OnDelete` and saves its own in an annotation, or restores that.
+    /// Sets the update strategy of a StatefulSet to `OnDelete` and saves its own in an annotation,
+    /// or restores that.
     HoldRollout {
         set: WorkloadRef,
         /// Whether to set `OnDelete`.
@@ -120,7 +136,8 @@ pub enum Effect {
     /// Deletes an unused PV and its data.
     DeleteVolume {
         volume: ObjectRef,
-        /// Whether it has no provisioner, or its node no longer exists. Its data may then never be erased, and the PV object is deleted.
+        /// Whether it has no provisioner, or its node no longer exists. Its data may then never be
+        /// erased, and the PV object is deleted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         orphaned: bool,
     },
@@ -130,12 +147,17 @@ pub enum Effect {
         /// Whether to cordon it.
         cordoned: bool,
     },
-    /// Takes its volumes from a member, so that no new pod of it can start, or returns them. See [`FENCE_LABEL`](crate::model::FENCE_LABEL).
-    Fence { member: PodName, volumes: Vec<BoundVolume>, fenced: bool },
+    /// Takes its volumes from a member, so that no new pod of it can start, or returns them. See
+    /// [`FENCE_LABEL`](crate::model::FENCE_LABEL).
+    Fence {
+        member: PodName,
+        volumes: Vec<BoundVolume>,
+        fenced: bool,
+    },
     /// Gives a fenced member other fenced volumes.
     Rebind(Box<Rebinding>),
-    /// Adds the out-of-service taint to a node that is down, or removes it. With the taint, Kubernetes force-deletes the pods there and
-    /// detaches their volumes without its kubelet.
+    /// Adds the out-of-service taint to a node that is down, or removes it. With the taint,
+    /// Kubernetes force-deletes the pods there and detaches their volumes without its kubelet.
     OutOfService {
         node: ObjectRef,
         /// Whether to add the taint.
@@ -146,7 +168,8 @@ pub enum Effect {
     /// Deletes a pod. The StatefulSet controller recreates it.
     DeletePod {
         pod: ObjectRef,
-        /// The grace period in seconds. 0 does not wait for a kubelet that is down, and is only for a member that gets other volumes.
+        /// The grace period in seconds. 0 does not wait for a kubelet that is down, and is only for
+        /// a member that gets other volumes.
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
@@ -217,7 +240,11 @@ pub enum HelperVolumes {
 impl HelperVolumes {
     /// The fenced ones, if any.
     pub fn fenced(&self) -> &[BoundVolume] {
-        if let Self::Fenced(volumes) = self { volumes } else { &[] }
+        if let Self::Fenced(volumes) = self {
+            volumes
+        } else {
+            &[]
+        }
     }
 }
 
@@ -230,14 +257,16 @@ pub struct HelperPod {
     /// The member whose volumes it mounts.
     pub member: PodName,
     pub volumes: HelperVolumes,
-    /// The node on which its volumes are mounted; `None` if the scheduler chooses one, as for a member.
+    /// The node on which its volumes are mounted; `None` if the scheduler chooses one, as for a
+    /// member.
     pub node: Option<NodeName>,
     /// The container in the StatefulSet's template whose image and environment it uses.
     pub container: ContainerName,
     pub description: String,
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
     pub operation: Operation,
-    /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only held in memory.
+    /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only
+    /// held in memory.
     pub input: Option<Process>,
     /// Whether its report, or else its failure, is recorded on the first PVC of the member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -261,7 +290,11 @@ pub struct EndpointTarget {
 impl EndpointTarget {
     /// The address of a pod; `None` if it has none yet.
     pub fn of(pod: &Pod) -> Option<Self> {
-        Some(Self { pod: ObjectRef::of(&pod.meta), address: pod.ip.clone()?, node: pod.node.clone()? })
+        Some(Self {
+            pod: ObjectRef::of(&pod.meta),
+            address: pod.ip.clone()?,
+            node: pod.node.clone()?,
+        })
     }
 }
 
@@ -285,21 +318,44 @@ impl std::fmt::Display for Effect {
             | Self::Coordinate { description, .. }
             | Self::Poolers { description, .. }
             | Self::Wait { description } => f.write_str(description),
-            Self::SetServiceSelector { service, to, .. } => write!(f, "point service/{} to {to}", service.name),
-            Self::ReplaceEndpoint { service, list, to, .. } => {
-                write!(f, "point service/{service} to {} ({} in {list})", to.pod.name, to.address)
+            Self::SetServiceSelector { service, to, .. } => {
+                write!(f, "point service/{} to {to}", service.name)
             }
-            Self::Label { pod, key, to: Some(value), .. } => write!(f, "label {} {key}={value}", pod.name),
-            Self::Label { pod, key, to: None, .. } => write!(f, "remove label {key} from {}", pod.name),
+            Self::ReplaceEndpoint {
+                service, list, to, ..
+            } => {
+                write!(
+                    f,
+                    "point service/{service} to {} ({} in {list})",
+                    to.pod.name, to.address
+                )
+            }
+            Self::Label {
+                pod,
+                key,
+                to: Some(value),
+                ..
+            } => write!(f, "label {} {key}={value}", pod.name),
+            Self::Label {
+                pod, key, to: None, ..
+            } => write!(f, "remove label {key} from {}", pod.name),
             Self::Annotate { key, .. } => write!(f, "annotate the StatefulSet with {key}"),
             Self::HoldRollout { set, held: true } => {
-                write!(f, "set OnDelete on statefulset/{}, so that no pod restarts by itself", set.name)
+                write!(
+                    f,
+                    "set OnDelete on statefulset/{}, so that no pod restarts by itself",
+                    set.name
+                )
             }
             Self::HoldRollout { set, held: false } => {
                 write!(f, "restore the update strategy of statefulset/{}", set.name)
             }
             Self::SetTemplate { set, to, .. } => {
-                write!(f, "set the template of statefulset/{} to revision {to}", set.name)
+                write!(
+                    f,
+                    "set the template of statefulset/{} to revision {to}",
+                    set.name
+                )
             }
             Self::Resize(effect) => effect.fmt(f),
             Self::SnapshotClaims { claims } => {
@@ -307,39 +363,89 @@ impl std::fmt::Display for Effect {
                 write!(f, "snapshot {claims}, and wait until ready")
             }
             Self::DeleteClaim { claim } => write!(f, "delete pvc/{}", claim.name),
-            Self::DeleteVolume { volume, orphaned: false } => write!(f, "delete pv/{}", volume.name),
-            Self::DeleteVolume { volume, orphaned: true } => {
-                write!(f, "delete pv/{} (only the object, not its data)", volume.name)
+            Self::DeleteVolume {
+                volume,
+                orphaned: false,
+            } => write!(f, "delete pv/{}", volume.name),
+            Self::DeleteVolume {
+                volume,
+                orphaned: true,
+            } => {
+                write!(
+                    f,
+                    "delete pv/{} (only the object, not its data)",
+                    volume.name
+                )
             }
-            Self::Cordon { node, cordoned: true } => write!(f, "cordon node/{}", node.name),
-            Self::Cordon { node, cordoned: false } => write!(f, "uncordon node/{}", node.name),
-            Self::OutOfService { node, tainted: true, .. } => write!(f, "taint node/{} as out-of-service", node.name),
-            Self::OutOfService { node, tainted: false, .. } => {
+            Self::Cordon {
+                node,
+                cordoned: true,
+            } => write!(f, "cordon node/{}", node.name),
+            Self::Cordon {
+                node,
+                cordoned: false,
+            } => write!(f, "uncordon node/{}", node.name),
+            Self::OutOfService {
+                node,
+                tainted: true,
+                ..
+            } => write!(f, "taint node/{} as out-of-service", node.name),
+            Self::OutOfService {
+                node,
+                tainted: false,
+                ..
+            } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
-            Self::Fence { member, fenced: true, .. } => write!(f, "fence {member}: unbind its volumes, and keep them"),
-            Self::Fence { member, fenced: false, .. } => write!(f, "unfence {member}: bind its volumes again"),
+            Self::Fence {
+                member,
+                fenced: true,
+                ..
+            } => write!(f, "fence {member}: unbind its volumes, and keep them"),
+            Self::Fence {
+                member,
+                fenced: false,
+                ..
+            } => write!(f, "unfence {member}: bind its volumes again"),
             Self::Rebind(rebinding) => match rebinding.as_ref() {
                 Rebinding { member, source, .. } if member == source => {
                     write!(f, "start {member} with its own volumes again")
                 }
-                Rebinding { member, source, fenced: true, .. } => {
-                    write!(f, "give {member} the old volumes of {source}, and keep it fenced")
+                Rebinding {
+                    member,
+                    source,
+                    fenced: true,
+                    ..
+                } => {
+                    write!(
+                        f,
+                        "give {member} the old volumes of {source}, and keep it fenced"
+                    )
                 }
-                Rebinding { member, source, .. } => write!(f, "start {member} with the old volumes of {source}"),
+                Rebinding { member, source, .. } => {
+                    write!(f, "start {member} with the old volumes of {source}")
+                }
             },
-            Self::DeletePod { pod, grace_seconds: 0 } => write!(f, "force-delete pod/{}", pod.name),
+            Self::DeletePod {
+                pod,
+                grace_seconds: 0,
+            } => write!(f, "force-delete pod/{}", pod.name),
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
             Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
-            Self::DeleteHelperPod { fenced, .. } if fenced.is_empty() => write!(f, "delete the helper pod"),
-            Self::DeleteHelperPod { member, .. } => write!(f, "make sure no helper pod uses the volumes of {member}"),
+            Self::DeleteHelperPod { fenced, .. } if fenced.is_empty() => {
+                write!(f, "delete the helper pod")
+            }
+            Self::DeleteHelperPod { member, .. } => {
+                write!(f, "make sure no helper pod uses the volumes of {member}")
+            }
         }
     }
 }
 
-/// How a later run finds out whether an effect was applied, if the run that sent it died before it could record that.
+/// How a later run finds out whether an effect was applied, if the run that sent it died before it
+/// could record that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AppliedWhen {
@@ -352,7 +458,11 @@ pub enum AppliedWhen {
 impl AppliedWhen {
     /// The check that shows the effect; `None` if it is sent again instead.
     pub fn check(&self) -> Option<&Check> {
-        if let Self::Observed(check) = self { Some(check) } else { None }
+        if let Self::Observed(check) = self {
+            Some(check)
+        } else {
+            None
+        }
     }
 }
 
@@ -363,21 +473,43 @@ impl Effect {
     }
 
     /// The commands that it runs, each with the name of its pod.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects are requests to the API server")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other effects are requests to the API server"
+    )]
     pub fn operations(&self) -> Vec<(&str, &Operation)> {
         fn of(process: &Process) -> (&str, &Operation) {
             (&process.pod.name, &process.operation)
         }
         match self {
-            Self::Command { pod, operation, .. } | Self::Poll { pod, operation, .. } => vec![(&pod.name, operation)],
-            Self::Pipe { from: one, into: other, .. } | Self::Coordinate { trigger: one, waiter: other, .. } => {
+            Self::Command { pod, operation, .. } | Self::Poll { pod, operation, .. } => {
+                vec![(&pod.name, operation)]
+            }
+            Self::Pipe {
+                from: one,
+                into: other,
+                ..
+            }
+            | Self::Coordinate {
+                trigger: one,
+                waiter: other,
+                ..
+            } => {
                 vec![of(one), of(other)]
             }
             Self::Poolers { commands, .. } => commands.iter().map(of).collect(),
-            Self::PipeToNewPod { from, member, operation, .. } => vec![of(from), (member.as_str(), operation)],
-            Self::RunHelperPod(helper) => {
-                helper.input.iter().map(of).chain([(helper.member.as_str(), &helper.operation)]).collect()
-            }
+            Self::PipeToNewPod {
+                from,
+                member,
+                operation,
+                ..
+            } => vec![of(from), (member.as_str(), operation)],
+            Self::RunHelperPod(helper) => helper
+                .input
+                .iter()
+                .map(of)
+                .chain([(helper.member.as_str(), &helper.operation)])
+                .collect(),
             _ => Vec::new(),
         }
     }
@@ -387,12 +519,19 @@ impl Effect {
         if let Self::DeleteClaim { claim } = self {
             return Some(("pvc", claim));
         }
-        if let Self::DeleteVolume { volume, .. } = self { Some(("pv", volume)) } else { None }
+        if let Self::DeleteVolume { volume, .. } = self {
+            Some(("pv", volume))
+        } else {
+            None
+        }
     }
 
     /// Whether it changes the pods to which a Service sends clients.
     pub fn redirects_clients(&self) -> bool {
-        matches!(self, Self::SetServiceSelector { .. } | Self::Label { .. } | Self::ReplaceEndpoint { .. })
+        matches!(
+            self,
+            Self::SetServiceSelector { .. } | Self::Label { .. } | Self::ReplaceEndpoint { .. }
+        )
     }
 
     /// The pods that it changes or refers to.
@@ -400,8 +539,12 @@ impl Effect {
         match self {
             Self::SetServiceSelector { from, to, .. } => vec![from, to],
             Self::ReplaceEndpoint { from, to, .. } => vec![&from.pod.name, &to.pod.name],
-            Self::Label { pod, .. } | Self::DeletePod { pod, .. } | Self::Evict { pod } => vec![&pod.name],
-            Self::Fence { member, .. } | Self::OutOfService { member, .. } | Self::DeleteHelperPod { member, .. } => {
+            Self::Label { pod, .. } | Self::DeletePod { pod, .. } | Self::Evict { pod } => {
+                vec![&pod.name]
+            }
+            Self::Fence { member, .. }
+            | Self::OutOfService { member, .. }
+            | Self::DeleteHelperPod { member, .. } => {
                 vec![member.as_str()]
             }
             Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
@@ -440,34 +583,58 @@ impl Effect {
             | Self::PipeToNewPod { .. }
             | Self::Coordinate { .. }
             | Self::Poolers { .. } => {
-                vec![Permission::new("get", "", "pods"), Permission::new("create", "", "pods/exec")]
+                vec![
+                    Permission::new("get", "", "pods"),
+                    Permission::new("create", "", "pods/exec"),
+                ]
             }
             Self::SetServiceSelector { .. } => {
-                vec![Permission::new("get", "", "services"), Permission::new("patch", "", "services")]
+                vec![
+                    Permission::new("get", "", "services"),
+                    Permission::new("patch", "", "services"),
+                ]
             }
             Self::ReplaceEndpoint { list, .. } => {
                 let (group, resource) = match list.kind {
                     AddressListKind::Endpoints => ("", "endpoints"),
                     AddressListKind::EndpointSlice => ("discovery.k8s.io", "endpointslices"),
                 };
-                vec![Permission::new("get", group, resource), Permission::new("patch", group, resource)]
+                vec![
+                    Permission::new("get", group, resource),
+                    Permission::new("patch", group, resource),
+                ]
             }
-            Self::Label { .. } => vec![Permission::new("get", "", "pods"), Permission::new("patch", "", "pods")],
+            Self::Label { .. } => vec![
+                Permission::new("get", "", "pods"),
+                Permission::new("patch", "", "pods"),
+            ],
             Self::Annotate { .. } => vec![Permission::new("patch", "apps", "statefulsets")],
-            Self::HoldRollout { .. } | Self::SetTemplate { .. } => {
-                ["get", "patch"].map(|verb| Permission::new(verb, "apps", "statefulsets")).to_vec()
+            Self::HoldRollout { .. } | Self::SetTemplate { .. } => ["get", "patch"]
+                .map(|verb| Permission::new(verb, "apps", "statefulsets"))
+                .to_vec(),
+            Self::DeleteClaim { .. } => {
+                vec![Permission::new("delete", "", "persistentvolumeclaims")]
             }
-            Self::DeleteClaim { .. } => vec![Permission::new("delete", "", "persistentvolumeclaims")],
             Self::DeleteVolume { orphaned, .. } => {
-                let verbs = ["get", "list", "patch"].into_iter().chain(orphaned.then_some("delete"));
-                verbs.map(|verb| Permission::new(verb, "", "persistentvolumes")).collect()
+                let verbs = ["get", "list", "patch"]
+                    .into_iter()
+                    .chain(orphaned.then_some("delete"));
+                verbs
+                    .map(|verb| Permission::new(verb, "", "persistentvolumes"))
+                    .collect()
             }
             Self::Fence { .. } => storage_permissions(&["get", "patch"]),
             Self::Rebind(_) => storage_permissions(&["get", "patch", "create", "delete"]),
             Self::Cordon { .. } | Self::OutOfService { .. } => {
-                vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
+                vec![
+                    Permission::new("get", "", "nodes"),
+                    Permission::new("patch", "", "nodes"),
+                ]
             }
-            Self::DeletePod { .. } => vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")],
+            Self::DeletePod { .. } => vec![
+                Permission::new("get", "", "pods"),
+                Permission::new("delete", "", "pods"),
+            ],
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { .. } => Stage::permissions(),
             Self::Resize(effect) => effect.permissions(),
@@ -479,8 +646,14 @@ impl Effect {
             Self::Wait { .. } => Vec::new(),
             Self::RunHelperPod(helper) => helper.permissions(),
             Self::DeleteHelperPod { fenced, .. } => {
-                let storage = storage_permissions(&["get", "delete"]).into_iter().filter(|_| !fenced.is_empty());
-                ["get", "delete"].map(|verb| Permission::new(verb, "", "pods")).into_iter().chain(storage).collect()
+                let storage = storage_permissions(&["get", "delete"])
+                    .into_iter()
+                    .filter(|_| !fenced.is_empty());
+                ["get", "delete"]
+                    .map(|verb| Permission::new(verb, "", "pods"))
+                    .into_iter()
+                    .chain(storage)
+                    .collect()
             }
         }
     }
@@ -498,13 +671,21 @@ impl HelperPod {
                 .map(|(verb, kind)| Permission::new(verb, "", kind)),
         );
         needed.push(Permission::new("get", "apps", "statefulsets"));
-        needed.extend(self.input.is_none().then(|| Permission::new("get", "", "pods/log")));
+        needed.extend(
+            self.input
+                .is_none()
+                .then(|| Permission::new("get", "", "pods/log")),
+        );
         needed
     }
 }
 
 /// The permissions to change the PVC of a PV, and these verbs for PVCs.
 fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
-    let claims = claim_verbs.iter().map(|verb| Permission::new(verb, "", "persistentvolumeclaims"));
-    claims.chain(["get", "patch"].map(|verb| Permission::new(verb, "", "persistentvolumes"))).collect()
+    let claims = claim_verbs
+        .iter()
+        .map(|verb| Permission::new(verb, "", "persistentvolumeclaims"));
+    claims
+        .chain(["get", "patch"].map(|verb| Permission::new(verb, "", "persistentvolumes")))
+        .collect()
 }

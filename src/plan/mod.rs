@@ -7,8 +7,8 @@
 //! Run   = Plan + Entries           the content of the journal: the progress of a plan
 //! ```
 //!
-//! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in the journal and executed: there is
-//! no separate code path for dry runs.
+//! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in
+//! the journal and executed: there is no separate code path for dry runs.
 
 mod check;
 mod effect;
@@ -29,23 +29,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::Accepted;
 use crate::model::{
-    Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName, deserialize_name,
+    Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName,
+    deserialize_name,
 };
 pub use check::{
-    Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo, SetHas, VolumeIs,
+    Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo,
+    SetHas, VolumeIs,
 };
 pub use effect::{
-    AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes, Process, Rebinding,
-    ReboundClaim,
+    AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes,
+    Process, Rebinding, ReboundClaim,
 };
 pub use event::{Amount, Event};
 pub use operation::Operation;
 pub use permission::Permission;
 pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
-pub use relocation::{NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice};
+pub use relocation::{
+    NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice,
+};
 pub use resize::{
-    CopyOptions, RecreateStage, Recreation, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
+    CopyOptions, RecreateStage, Recreation, ResizeEffect, Resized, Resources, StorageChange,
+    VolumeChange,
 };
 pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
@@ -56,10 +61,11 @@ pub use step::{Reversal, Step, Timeout, Undo, When};
 pub const FORMAT: u32 = 3;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
-pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted writes since the data loss was \
-                                      measured; undo this failover and start a new one";
+pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
+    writes since the data loss was measured; undo this failover and start a new one";
 
-/// The ID of a run: the time at which its plan was made, as `20261121-093015`, and a suffix that makes it unique within a second.
+/// The ID of a run: the time at which its plan was made, as `20261121-093015`, and a suffix that
+/// makes it unique within a second.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RunId(#[serde(deserialize_with = "deserialize_name")] pub String);
@@ -83,7 +89,10 @@ pub struct ObjectRef {
 impl ObjectRef {
     /// Refers to an object.
     pub fn of(meta: &Meta) -> Self {
-        Self { name: meta.name.clone(), uid: meta.uid.clone() }
+        Self {
+            name: meta.name.clone(),
+            uid: meta.uid.clone(),
+        }
     }
 }
 
@@ -98,7 +107,11 @@ pub struct WorkloadRef {
 impl WorkloadRef {
     /// Refers to a StatefulSet.
     pub fn of(set: &Workload) -> Self {
-        Self { namespace: set.meta.namespace.clone(), name: set.name(), uid: set.meta.uid.clone() }
+        Self {
+            namespace: set.meta.namespace.clone(),
+            name: set.name(),
+            uid: set.meta.uid.clone(),
+        }
     }
 }
 
@@ -126,14 +139,16 @@ pub enum Goal {
         from: Option<PodName>,
         /// The new primary.
         to: PodName,
-        /// Whether it is a failover, which discards the unreplicated transactions of the old primary.
+        /// Whether it is a failover, which discards the unreplicated transactions of the old
+        /// primary.
         failover: bool,
     },
     /// Give the primary the volumes of a replica, and that replica the volumes of the primary.
     Exchange {
         primary: PodName,
         candidate: PodName,
-        /// Whether it is a failover, which discards the unreplicated transactions on the volumes of the primary.
+        /// Whether it is a failover, which discards the unreplicated transactions on the volumes of
+        /// the primary.
         failover: bool,
     },
     /// Make the leader step down, so that the others elect one.
@@ -188,13 +203,28 @@ impl Goal {
     /// The members that it stops, starts or gives another role.
     pub fn members(&self, set: &Workload) -> Vec<PodName> {
         match self {
-            Self::ScaleDown { from: more, to: fewer } | Self::ScaleUp { from: fewer, to: more } => {
+            Self::ScaleDown {
+                from: more,
+                to: fewer,
+            }
+            | Self::ScaleUp {
+                from: fewer,
+                to: more,
+            } => {
                 // A stored run may have any number.
-                (*fewer..*more).take(1000).map(|index| set.pod_name(set.first_ordinal.saturating_add(index))).collect()
+                (*fewer..*more)
+                    .take(1000)
+                    .map(|index| set.pod_name(set.first_ordinal.saturating_add(index)))
+                    .collect()
             }
             Self::Promote { from, to, .. } => from.iter().chain([to]).cloned().collect(),
-            Self::Exchange { primary, candidate, .. } => vec![primary.clone(), candidate.clone()],
-            Self::ReadPositions | Self::Recover { .. } => set.ordinals().map(|ordinal| set.pod_name(ordinal)).collect(),
+            Self::Exchange {
+                primary, candidate, ..
+            } => vec![primary.clone(), candidate.clone()],
+            Self::ReadPositions | Self::Recover { .. } => set
+                .ordinals()
+                .map(|ordinal| set.pod_name(ordinal))
+                .collect(),
             Self::StepDown { pod }
             | Self::LeadShards { pod }
             | Self::Migrate { pod, .. }
@@ -211,7 +241,11 @@ impl Goal {
 
     /// The member that is the primary after a promotion; `None` for other goals.
     pub fn new_primary(&self) -> Option<&PodName> {
-        if let Self::Promote { to: primary, .. } | Self::Exchange { primary, .. } = self { Some(primary) } else { None }
+        if let Self::Promote { to: primary, .. } | Self::Exchange { primary, .. } = self {
+            Some(primary)
+        } else {
+            None
+        }
     }
 }
 
@@ -222,19 +256,58 @@ impl std::fmt::Display for Goal {
             Self::ScaleUp { from, to } => write!(f, "scale-up {from} -> {to}"),
             Self::Promote { from, to, failover } => {
                 let word = if *failover { "failover" } else { "promote" };
-                let from = from.as_ref().map(|from| format!("{from} -> ")).unwrap_or_default();
+                let from = from
+                    .as_ref()
+                    .map(|from| format!("{from} -> "))
+                    .unwrap_or_default();
                 write!(f, "{word} {from}{to}")
             }
-            Self::Migrate { pod, from, to: Some(to), empty } if from == to => {
-                write!(f, "{} {pod} on {to}", if *empty { "rebuild" } else { "migrate" })
+            Self::Migrate {
+                pod,
+                from,
+                to: Some(to),
+                empty,
+            } if from == to => {
+                write!(
+                    f,
+                    "{} {pod} on {to}",
+                    if *empty { "rebuild" } else { "migrate" }
+                )
             }
-            Self::Migrate { pod, from, to: Some(to), empty } => {
-                write!(f, "{} {pod} {from} -> {to}", if *empty { "rebuild" } else { "migrate" })
+            Self::Migrate {
+                pod,
+                from,
+                to: Some(to),
+                empty,
+            } => {
+                write!(
+                    f,
+                    "{} {pod} {from} -> {to}",
+                    if *empty { "rebuild" } else { "migrate" }
+                )
             }
-            Self::Migrate { pod, to: None, empty: true, .. } => write!(f, "rebuild {pod}"),
-            Self::Migrate { pod, from, to: None, .. } => write!(f, "migrate {pod} off {from}"),
-            Self::Exchange { primary, candidate, failover } => {
-                write!(f, "{} {primary} <-> {candidate}", if *failover { "failover" } else { "promote" })
+            Self::Migrate {
+                pod,
+                to: None,
+                empty: true,
+                ..
+            } => write!(f, "rebuild {pod}"),
+            Self::Migrate {
+                pod,
+                from,
+                to: None,
+                ..
+            } => write!(f, "migrate {pod} off {from}"),
+            Self::Exchange {
+                primary,
+                candidate,
+                failover,
+            } => {
+                write!(
+                    f,
+                    "{} {primary} <-> {candidate}",
+                    if *failover { "failover" } else { "promote" }
+                )
             }
             Self::StepDown { pod } => write!(f, "step down {pod}"),
             Self::LeadShards { pod } => write!(f, "promote {pod} in its shards"),
@@ -311,7 +384,8 @@ pub struct Plan {
     /// The volume on which a migrated member continues, if the user has chosen one (`--volume`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeChoice>,
-    /// The method and its cost, in one sentence; empty if the steps are enough. That of a switchover is "DATA; CLIENTS".
+    /// The method and its cost, in one sentence; empty if the steps are enough. That of a
+    /// switchover is "DATA; CLIENTS".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.
@@ -322,16 +396,19 @@ pub struct Plan {
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,
-    /// The word of the last one confirms the plan. `--yes` with the corresponding flags replaces it.
+    /// The word of the last one confirms the plan. `--yes` with the corresponding flags replaces
+    /// it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
-    /// The longest time from the end of the first step of the downtime to the end of the point of no return. After it, the run is undone.
+    /// The longest time from the end of the first step of the downtime to the end of the point of
+    /// no return. After it, the run is undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_downtime: Option<Timeout>,
     /// In a failover: since when the failed primary or its node is not ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_at: Option<Timestamp>,
-    /// In a failover: the replicas that did not respond, or had diverged. The checks of the engine leave them out while that lasts.
+    /// In a failover: the replicas that did not respond, or had diverged. The checks of the engine
+    /// leave them out while that lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<PodName>,
     /// The former primaries that it does not let rejoin.
@@ -350,7 +427,13 @@ impl Plan {
     /// Finds the step with a stage of a migration.
     pub fn stage(&self, stage: Stage) -> Option<(usize, &Relocation)> {
         self.steps().enumerate().find_map(|(index, step)| {
-            let Effect::Relocate { stage: found, relocation } = &step.effect else { return None };
+            let Effect::Relocate {
+                stage: found,
+                relocation,
+            } = &step.effect
+            else {
+                return None;
+            };
             (*found == stage).then_some((index, relocation.as_ref()))
         })
     }
@@ -362,35 +445,57 @@ impl Plan {
 
     /// The run that has created the temporary objects: for an undo, the run that it reverts.
     pub fn original_run(&self) -> &RunId {
-        if let Goal::Undo { of } = &self.goal { of } else { &self.id }
+        if let Goal::Undo { of } = &self.goal {
+            of
+        } else {
+            &self.id
+        }
     }
 
     /// The rolling restart that it is a part of.
     pub fn rolling(&self) -> Option<&RollingRestart> {
-        if let Some(Sequence::Rolling(rolling)) = &self.part_of { Some(rolling) } else { None }
+        if let Some(Sequence::Rolling(rolling)) = &self.part_of {
+            Some(rolling)
+        } else {
+            None
+        }
     }
 
     /// The drain that it is a part of.
     pub fn drain(&self) -> Option<&Drain> {
-        if let Some(Sequence::Drain(drain)) = &self.part_of { Some(drain) } else { None }
+        if let Some(Sequence::Drain(drain)) = &self.part_of {
+            Some(drain)
+        } else {
+            None
+        }
     }
 
     /// The steps that give a member other volumes.
     pub fn rebindings(&self) -> impl Iterator<Item = (usize, &Rebinding)> {
         self.steps().enumerate().filter_map(|(index, step)| {
-            if let Effect::Rebind(rebinding) = &step.effect { Some((index, rebinding.as_ref())) } else { None }
+            if let Effect::Rebind(rebinding) = &step.effect {
+                Some((index, rebinding.as_ref()))
+            } else {
+                None
+            }
         })
     }
 
     /// Whether it deletes the pod of a member.
     pub fn deletes_pod(&self, member: &PodName) -> bool {
-        self.steps().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
+        self.steps().any(
+            |step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0),
+        )
     }
 
     /// Whether it replaces its StatefulSet with one that has another uid.
     pub fn is_recreation(&self) -> bool {
-        self.steps()
-            .any(|step| matches!(step.effect, Effect::Resize(ResizeEffect::Recreate(RecreateStage::Replace, _))))
+        self.steps().any(|step| {
+            matches!(
+                step.effect,
+                Effect::Resize(ResizeEffect::Recreate(RecreateStage::Replace, _))
+            )
+        })
     }
 
     /// Creates an empty plan for the same database, with the same settings.
@@ -427,11 +532,15 @@ impl Plan {
         Overrides::Shown(self.accepted.clone())
     }
 
-    /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they mention sessions, for example.
+    /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they
+    /// mention sessions, for example.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let same = |one: &Self| {
             let mut steps: Vec<Step> = one.steps().cloned().collect();
-            for check in steps.iter_mut().flat_map(|step| step.requires.iter_mut().chain(&mut step.ensures)) {
+            for check in steps
+                .iter_mut()
+                .flat_map(|step| step.requires.iter_mut().chain(&mut step.ensures))
+            {
                 if let Check::Engine(check) = check {
                     check.params.remove(EngineCheck::MINIMUM);
                 }
@@ -442,7 +551,10 @@ impl Plan {
                 one.engine.clone(),
                 steps,
                 one.confirmations.clone(),
-                one.accepted.iter().map(|one| (one.rule, one.about.clone())).collect::<std::collections::BTreeSet<_>>(),
+                one.accepted
+                    .iter()
+                    .map(|one| (one.rule, one.about.clone()))
+                    .collect::<std::collections::BTreeSet<_>>(),
             )
         };
         same(self) == same(other)

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name and the arguments of a command in a container.
 ///
-/// Plans contain no scripts or statements, because other users may be able to write journals. `engines::argv` checks the arguments and
-/// builds the command when its step runs.
+/// Plans contain no scripts or statements, because other users may be able to write journals.
+/// `engines::argv` checks the arguments and builds the command when its step runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
     /// The engine and the action: `postgres.drop-slots`.

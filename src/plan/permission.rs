@@ -17,13 +17,22 @@ impl Permission {
     /// Creates a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
     pub fn new(verb: &'static str, group: &'static str, resource: &'static str) -> Self {
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
-        Self { verb, group, resource, subresource }
+        Self {
+            verb,
+            group,
+            resource,
+            subresource,
+        }
     }
 }
 
 impl std::fmt::Display for Permission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let slash = if self.subresource.is_empty() { "" } else { "/" };
-        write!(f, "{} {}{slash}{}", self.verb, self.resource, self.subresource)
+        write!(
+            f,
+            "{} {}{slash}{}",
+            self.verb, self.resource, self.subresource
+        )
     }
 }

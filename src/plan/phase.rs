@@ -1,5 +1,5 @@
-//! Steps that share their rules. The planner writes down what it knows about them, so that the executor, `resume` and `undo` need
-//! not know what a plan is for.
+//! Steps that share their rules. The planner writes down what it knows about them, so that the
+//! executor, `resume` and `undo` need not know what a plan is for.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -13,24 +13,26 @@ use crate::model::{PodName, Rule};
 #[serde(default, rename_all = "camelCase")]
 pub struct Phase {
     pub steps: Vec<Step>,
-    /// The results of earlier phases on which the steps rely. They hold while one step follows the other, so they are checked after a
-    /// `resume`, a long wait or a suspend.
+    /// The results of earlier phases on which the steps rely. They hold while one step follows the
+    /// other, so they are checked after a `resume`, a long wait or a suspend.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<Check>,
-    /// Checked only once a person has had the time to change the database: they wait for every member, and one that fails must not
-    /// prolong an outage.
+    /// Checked only once a person has had the time to change the database: they wait for every
+    /// member, and one that fails must not prolong an outage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds_after_absence: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
     pub outage: Option<Outage>,
-    /// Whether the steps are checked in advance, journaled together, and sent without checks in between. Adjacent phases form one batch.
+    /// Whether the steps are checked in advance, journaled together, and sent without checks in
+    /// between. Adjacent phases form one batch.
     #[serde(skip_serializing_if = "is_default")]
     pub is_batch: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub on_failure: OnFailure,
     #[serde(skip_serializing_if = "is_default")]
     pub on_interruption: OnInterruption,
-    /// Whether the steps may only be sent by the process that made the plan, and not after a suspend: nothing keeps what it has measured true.
+    /// Whether the steps may only be sent by the process that made the plan, and not after a
+    /// suspend: nothing keeps what it has measured true.
     #[serde(skip_serializing_if = "is_default")]
     pub must_be_watched: bool,
     #[serde(skip_serializing_if = "is_default")]
@@ -60,15 +62,16 @@ pub enum OnFailure {
     Stop,
     /// It is undone at once, unless it is past its point of no return.
     RollBack,
-    /// It is ended, if it has left nothing to revert: it must not block the repair. Such a run only goes forward, so it cannot be undone
-    /// once it has finished.
+    /// It is ended, if it has left nothing to revert: it must not block the repair. Such a run only
+    /// goes forward, so it cannot be undone once it has finished.
     Close,
-    /// The new primary accepts writes, and these steps only bring another member back. The run ends, also on Ctrl-C, so that it does not block
-    /// the `rebuild` of that member.
+    /// The new primary accepts writes, and these steps only bring another member back. The run
+    /// ends, also on Ctrl-C, so that it does not block the `rebuild` of that member.
     Conclude,
 }
 
-/// What becomes of a run that stops for any reason, until the last step of the phases with this rule has begun.
+/// What becomes of a run that stops for any reason, until the last step of the phases with this
+/// rule has begun.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OnInterruption {
@@ -88,7 +91,8 @@ pub struct UndoRules {
     /// The preconditions of every step of the undo.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Check>,
-    /// The further preconditions of its first step if the run has finished: the earlier state must still be possible.
+    /// The further preconditions of its first step if the run has finished: the earlier state must
+    /// still be possible.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub requires_if_finished: Vec<Check>,
     /// The primary that the undo makes writable again.
@@ -99,16 +103,19 @@ pub struct UndoRules {
     pub risks: Vec<(Rule, String)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Whether the phase is reversed first. That decides whether it is too late, and a batch starts later steps together with it.
+    /// Whether the phase is reversed first. That decides whether it is too late, and a batch starts
+    /// later steps together with it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_first: bool,
     /// A member whose commands are reversed last, because it may be down.
     #[serde(skip_serializing_if = "is_default")]
     pub defers: Option<PodName>,
-    /// If a step that cannot be undone also keeps all earlier ones in effect: the note that says so.
+    /// If a step that cannot be undone also keeps all earlier ones in effect: the note that says
+    /// so.
     #[serde(skip_serializing_if = "is_default")]
     pub barrier: Option<String>,
-    /// The step with which an undo begins after the point of no return of an exchange (`--volume old`).
+    /// The step with which an undo begins after the point of no return of an exchange
+    /// (`--volume old`).
     #[serde(skip_serializing_if = "is_default")]
     pub way_back: Option<Box<Step>>,
     /// A step for the end of the undo.
@@ -124,7 +131,10 @@ impl Phase {
 
     /// Creates a phase with the same rules and other steps.
     pub fn with(&self, steps: impl IntoIterator<Item = Step>) -> Self {
-        Self { steps: steps.into_iter().collect(), ..self.clone() }
+        Self {
+            steps: steps.into_iter().collect(),
+            ..self.clone()
+        }
     }
 
     /// Adds checks to [`Self::holds`].
@@ -138,7 +148,13 @@ impl Phase {
 impl Plan {
     /// Sets the phases. Those without steps are left out.
     pub fn with_phases(self, phases: impl IntoIterator<Item = Phase>) -> Self {
-        Self { phases: phases.into_iter().filter(|phase| !phase.steps.is_empty()).collect(), ..self }
+        Self {
+            phases: phases
+                .into_iter()
+                .filter(|phase| !phase.steps.is_empty())
+                .collect(),
+            ..self
+        }
     }
 
     /// Applies `--step-timeout`.
@@ -174,12 +190,16 @@ impl Plan {
     }
 
     pub fn phase_of(&self, index: usize) -> Option<&Phase> {
-        self.numbered_phases().find_map(|(steps, phase)| steps.contains(&index).then_some(phase))
+        self.numbered_phases()
+            .find_map(|(steps, phase)| steps.contains(&index).then_some(phase))
     }
 
     /// The steps from the first to the last phase of a kind; `None` if there is none.
     pub fn span(&self, is_of_kind: impl Fn(&Phase) -> bool) -> Option<RangeInclusive<usize>> {
-        let mut steps = self.numbered_phases().filter(|(_, phase)| is_of_kind(phase)).flat_map(|(steps, _)| steps);
+        let mut steps = self
+            .numbered_phases()
+            .filter(|(_, phase)| is_of_kind(phase))
+            .flat_map(|(steps, _)| steps);
         let first = steps.next()?;
         Some(first..=steps.last().unwrap_or(first))
     }
@@ -196,16 +216,30 @@ impl Plan {
 
     /// The step after which nothing can be undone.
     pub fn point_of_no_return(&self) -> Option<usize> {
-        self.steps().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
+        self.steps()
+            .position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
     }
 
-    /// What a step relies on in addition to its `requires`: the checks of its phase, and between the start of the downtime and the point
-    /// of no return the results of the steps since then, such as a fence.
+    /// What a step relies on in addition to its `requires`: the checks of its phase, and between
+    /// the start of the downtime and the point of no return the results of the steps since then,
+    /// such as a fence.
     pub fn invariants(&self, index: usize) -> Vec<Check> {
         let is_reversible = self.point_of_no_return().is_none_or(|step| index <= step);
-        let downtime = self.downtime().filter(|steps| is_reversible && steps.contains(&index));
-        let earlier = self.steps().take(index).skip(downtime.map_or(index, |steps| *steps.start()));
-        let of_phase = self.phase_of(index).into_iter().flat_map(|phase| &phase.holds);
-        earlier.flat_map(|step| &step.ensures).chain(of_phase).cloned().collect()
+        let downtime = self
+            .downtime()
+            .filter(|steps| is_reversible && steps.contains(&index));
+        let earlier = self
+            .steps()
+            .take(index)
+            .skip(downtime.map_or(index, |steps| *steps.start()));
+        let of_phase = self
+            .phase_of(index)
+            .into_iter()
+            .flat_map(|phase| &phase.holds);
+        earlier
+            .flat_map(|step| &step.ensures)
+            .chain(of_phase)
+            .cloned()
+            .collect()
     }
 }

@@ -1,8 +1,12 @@
 //! What must be read to evaluate checks.
 
-/// The resources that must be read to evaluate checks. Kept minimal, because a wait reads them again and again.
+/// The resources that must be read to evaluate checks. Kept minimal, because a wait reads them
+/// again and again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "one for each list of resources")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "one for each list of resources"
+)]
 pub struct RequiredReads {
     /// The pods of the StatefulSet.
     pub pods: bool,

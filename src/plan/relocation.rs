@@ -20,8 +20,11 @@ pub enum Strategy {
     Rebuild,
 }
 
-/// The volume on which a migrated member continues, after it may have written to more than one. The others are retained.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum)]
+/// The volume on which a migrated member continues, after it may have written to more than one. The
+/// others are retained.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum,
+)]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "lowercase")]
 pub enum VolumeChoice {
@@ -36,7 +39,10 @@ pub enum VolumeChoice {
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(clippy::struct_excessive_bools, reason = "independent fields of stored journals")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent fields of stored journals"
+)]
 pub struct Relocation {
     pub member: PodName,
     pub source: RelocationNode,
@@ -55,13 +61,16 @@ pub struct Relocation {
     pub bytes_per_second: Option<u64>,
     /// Whether both volumes are read completely and compared while the member is down.
     pub verify_all: bool,
-    /// Whether nothing is copied: the new volumes are empty, and the member resyncs from the others.
+    /// Whether nothing is copied: the new volumes are empty, and the member resyncs from the
+    /// others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub empty: bool,
-    /// Whether a gate pod keeps the member unscheduled while it is down. A taint is enough only if both volumes are pinned to different nodes.
+    /// Whether a gate pod keeps the member unscheduled while it is down. A taint is enough only if
+    /// both volumes are pinned to different nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gated: bool,
-    /// The PVCs of the members whose data replaces that of this member when it starts. If one is lost, the old volumes may have the only copy.
+    /// The PVCs of the members whose data replaces that of this member when it starts. If one is
+    /// lost, the old volumes may have the only copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<ObjectRef>,
     /// Whether the other members are not known to have all data of a member that is rebuilt.
@@ -127,7 +136,11 @@ impl RelocatedClaim {
 
     /// The reclaim policy of the new volume: `Retain` if the old volume or the new class has it.
     pub fn new_policy(&self) -> &str {
-        if self.new.as_ref().is_some_and(|new| new.is_retained) { "Retain" } else { &self.policy }
+        if self.new.as_ref().is_some_and(|new| new.is_retained) {
+            "Retain"
+        } else {
+            &self.policy
+        }
     }
 
     /// The name of the temporary PVC that provisions the new volume.
@@ -158,7 +171,11 @@ impl Relocation {
     }
 
     fn claim_names(&self) -> String {
-        let names: Vec<&str> = self.claims.iter().map(|one| one.claim.name.as_str()).collect();
+        let names: Vec<&str> = self
+            .claims
+            .iter()
+            .map(|one| one.claim.name.as_str())
+            .collect();
         names.join(", ")
     }
 }
@@ -179,21 +196,25 @@ pub enum Stage {
     Copy,
     /// Cordons the source node, unless another user or controller has done so.
     Cordon,
-    /// Taints the source node. The taint's key contains the run, so that ordinary tolerations do not match it.
+    /// Taints the source node. The taint's key contains the run, so that ordinary tolerations do
+    /// not match it.
     BlockNode,
     /// Removes the taints of the run from both nodes.
     UnblockNode,
-    /// Uncordons the source node. If another user or controller has cordoned it, only until the member is scheduled there.
+    /// Uncordons the source node. If another user or controller has cordoned it, only until the
+    /// member is scheduled there.
     AllowReturn,
     /// Copies the remaining changes and compares both sides.
     Finish,
-    /// Taints the target node, so that no other pod takes the place of the member, and deletes the pod and the PVCs that use the new volumes.
+    /// Taints the target node, so that no other pod takes the place of the member, and deletes the
+    /// pod and the PVCs that use the new volumes.
     Reserve,
     /// Binds the PVCs to the new volumes, and lets the member be scheduled on the target node.
     Swap,
     /// Binds the PVCs to the old volumes, unless they are.
     SwapBack,
-    /// Waits until the member is ready on its new volumes. Until then, all PVs keep the reclaim policy `Retain`.
+    /// Waits until the member is ready on its new volumes. Until then, all PVs keep the reclaim
+    /// policy `Retain`.
     AwaitMember,
     /// Sets the original reclaim policy on the new PVs. The old PVs are kept.
     Finalize,
@@ -201,27 +222,43 @@ pub enum Stage {
 
 impl Stage {
     pub fn description(self, relocation: &Relocation) -> String {
-        let (member, source, target) = (&relocation.member, &relocation.source.node.name, &relocation.target.node.name);
+        let (member, source, target) = (
+            &relocation.member,
+            &relocation.source.node.name,
+            &relocation.target.node.name,
+        );
         let names = relocation.claim_names();
         let several = relocation.claims.len() > 1;
         let pluralize = |one, more| if several { more } else { one };
-        let (volume, old) = (pluralize("volume", "volumes"), pluralize("its old volume", "their old volumes"));
+        let (volume, old) = (
+            pluralize("volume", "volumes"),
+            pluralize("its old volume", "their old volumes"),
+        );
         match self {
             Self::Protect => format!("set reclaim policy Retain on the {volume} of {names}"),
             Self::Unprotect => format!("restore the reclaim policy of the {volume} of {names}"),
             Self::Prepare if relocation.empty => {
-                format!("create {} and a placeholder pod on {target}", pluralize("an empty volume", "empty volumes"))
+                format!(
+                    "create {} and a placeholder pod on {target}",
+                    pluralize("an empty volume", "empty volumes")
+                )
             }
             Self::Discard if relocation.empty => {
                 format!(
-                    "delete the placeholder pod, and the {volume} on {target} unless {member} has used {}",
+                    "delete the placeholder pod, and the {volume} on {target} unless {member} has \
+                     used {}",
                     pluralize("it", "them")
                 )
             }
             Self::Prepare => {
-                format!("create {} on {target}, and two pods that copy the data", pluralize("a volume", "volumes"))
+                format!(
+                    "create {} on {target}, and two pods that copy the data",
+                    pluralize("a volume", "volumes")
+                )
             }
-            Self::Discard => format!("delete the copy pods, and the new PV unless {member} has used it"),
+            Self::Discard => {
+                format!("delete the copy pods, and the new PV unless {member} has used it")
+            }
             Self::BlockNode if relocation.gated => {
                 format!("taint node/{source}, and create a pod that keeps {member} unscheduled")
             }
@@ -230,13 +267,20 @@ impl Stage {
             }
             Self::Reserve if relocation.is_in_place() => format!("unmount the new {volume}"),
             Self::AwaitMember if relocation.gated => format!("wait for {member} to be ready"),
-            Self::Finalize if relocation.gated => format!("keep the old {volume}, no longer in use"),
+            Self::Finalize if relocation.gated => {
+                format!("keep the old {volume}, no longer in use")
+            }
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
-            Self::BlockNode => format!("taint node/{source} so that {member} is not scheduled there"),
+            Self::BlockNode => {
+                format!("taint node/{source} so that {member} is not scheduled there")
+            }
             Self::UnblockNode => format!("remove the taints from node/{source} and node/{target}"),
             Self::Cordon => format!("cordon node/{source}"),
             Self::AllowReturn => {
-                format!("uncordon node/{source} (if another user has cordoned it, only until {member} is scheduled)")
+                format!(
+                    "uncordon node/{source} (if another user has cordoned it, only until {member} \
+                     is scheduled)"
+                )
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Swap if relocation.empty => {
@@ -245,7 +289,9 @@ impl Stage {
             Self::SwapBack if relocation.empty => {
                 format!("evict {member}, and bind {names} to {old} again")
             }
-            Self::Reserve => format!("taint node/{target} to reserve it for {member}, and unmount the new {volume}"),
+            Self::Reserve => format!(
+                "taint node/{target} to reserve it for {member}, and unmount the new {volume}"
+            ),
             Self::Swap => format!("bind {names} to the new {volume} on {target}"),
             Self::SwapBack => format!("bind {names} to {old} on {source}, unless already bound"),
             Self::AwaitMember => format!("wait for {member} to be ready on {target}"),
@@ -258,19 +304,26 @@ impl Stage {
         matches!(self, Self::Copy | Self::Finish)
     }
 
-    /// All stages need the same permissions: each of them may lead to an undo, which must not fail for lack of one.
+    /// All stages need the same permissions: each of them may lead to an undo, which must not fail
+    /// for lack of one.
     pub(super) fn permissions() -> Vec<Permission> {
         let verbs: [(&'static str, &[&'static str]); 6] = [
             ("nodes", &["get", "patch"]),
-            ("persistentvolumeclaims", &["get", "create", "patch", "delete"]),
+            (
+                "persistentvolumeclaims",
+                &["get", "create", "patch", "delete"],
+            ),
             ("persistentvolumes", &["get", "list", "patch"]),
             ("pods", &["get", "create", "patch", "delete"]),
             ("pods/eviction", &["create"]),
             ("pods/exec", &["create"]),
         ];
-        let core = verbs
-            .into_iter()
-            .flat_map(|(resource, verbs)| verbs.iter().map(move |verb| Permission::new(verb, "", resource)));
-        core.chain([Permission::new("get", "apps", "statefulsets")]).collect()
+        let core = verbs.into_iter().flat_map(|(resource, verbs)| {
+            verbs
+                .iter()
+                .map(move |verb| Permission::new(verb, "", resource))
+        });
+        core.chain([Permission::new("get", "apps", "statefulsets")])
+            .collect()
     }
 }

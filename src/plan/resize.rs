@@ -36,14 +36,25 @@ pub struct VolumeChange {
 impl VolumeChange {
     /// Whether a PVC or a template with this size and class needs no change.
     pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>) -> bool {
-        self.bytes.is_none_or(|new| bytes == Some(new)) && self.class.as_ref().is_none_or(|new| class == Some(new))
+        self.bytes.is_none_or(|new| bytes == Some(new))
+            && self.class.as_ref().is_none_or(|new| class == Some(new))
     }
 }
 
 impl fmt::Display for VolumeChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let class = self.class.iter().map(|class| format!("StorageClass {class}"));
-        f.write_str(&list(&self.bytes.map(quantity).into_iter().chain(class).collect::<Vec<_>>()))
+        let class = self
+            .class
+            .iter()
+            .map(|class| format!("StorageClass {class}"));
+        f.write_str(&list(
+            &self
+                .bytes
+                .map(quantity)
+                .into_iter()
+                .chain(class)
+                .collect::<Vec<_>>(),
+        ))
     }
 }
 
@@ -69,7 +80,13 @@ impl StorageChange {
 
     /// Creates a change with the default options.
     pub fn new(set: WorkloadName, volume: VolumeChange) -> Self {
-        Self { set, volume, keeps_template: false, restart_after: Self::RESTART_AFTER, copy: CopyOptions::default() }
+        Self {
+            set,
+            volume,
+            keeps_template: false,
+            restart_after: Self::RESTART_AFTER,
+            copy: CopyOptions::default(),
+        }
     }
 }
 
@@ -91,7 +108,13 @@ pub struct CopyOptions {
 
 impl Default for CopyOptions {
     fn default() -> Self {
-        Self { max_downtime_seconds: 60, evict_timeout: None, image: None, bytes_per_second: None, verify_all: false }
+        Self {
+            max_downtime_seconds: 60,
+            evict_timeout: None,
+            image: None,
+            bytes_per_second: None,
+            verify_all: false,
+        }
     }
 }
 
@@ -132,7 +155,9 @@ impl Resources {
     /// Each value with its field and its resource.
     pub fn entries(&self) -> impl Iterator<Item = (&'static str, &String, &String)> {
         let fields = [("requests", &self.requests), ("limits", &self.limits)].into_iter();
-        fields.flat_map(|(field, values)| values.iter().map(move |(name, value)| (field, name, value)))
+        fields.flat_map(|(field, values)| {
+            values.iter().map(move |(name, value)| (field, name, value))
+        })
     }
 }
 
@@ -142,7 +167,14 @@ impl fmt::Display for Resources {
             Some(limit) => format!("{name} {request} (limit {limit})"),
             None => format!("{name} {request}"),
         };
-        f.write_str(&self.requests.iter().map(describe).collect::<Vec<_>>().join(", "))
+        f.write_str(
+            &self
+                .requests
+                .iter()
+                .map(describe)
+                .collect::<Vec<_>>()
+                .join(", "),
+        )
     }
 }
 
@@ -165,7 +197,8 @@ pub enum ResizeEffect {
         /// The new values.
         to: Resources,
     },
-    /// Changes the pod template of a held StatefulSet, and labels each pod with the new revision once it has these values.
+    /// Changes the pod template of a held StatefulSet, and labels each pod with the new revision
+    /// once it has these values.
     PodTemplate {
         container: ContainerName,
         /// The values that the template must have.
@@ -176,22 +209,40 @@ pub enum ResizeEffect {
 }
 
 pub(super) fn claim_names<'c>(claims: impl IntoIterator<Item = &'c ObjectRef>) -> String {
-    list(&claims.into_iter().map(|claim| format!("pvc/{}", claim.name)).collect::<Vec<_>>())
+    list(
+        &claims
+            .into_iter()
+            .map(|claim| format!("pvc/{}", claim.name))
+            .collect::<Vec<_>>(),
+    )
 }
 
 impl fmt::Display for ResizeEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Claims { claims, bytes } => write!(f, "expand {} to {}", claim_names(claims), quantity(*bytes)),
-            Self::Recreate(RecreateStage::RetainClaims, _) => write!(f, "set whenDeleted: Retain on the StatefulSet"),
+            Self::Claims { claims, bytes } => {
+                write!(f, "expand {} to {}", claim_names(claims), quantity(*bytes))
+            }
+            Self::Recreate(RecreateStage::RetainClaims, _) => {
+                write!(f, "set whenDeleted: Retain on the StatefulSet")
+            }
             Self::Recreate(RecreateStage::Replace, new) => {
-                write!(f, "recreate the StatefulSet with {}; its pods keep running", new.volume)
+                write!(
+                    f,
+                    "recreate the StatefulSet with {}; its pods keep running",
+                    new.volume
+                )
             }
             Self::Recreate(RecreateStage::Restore, _) => {
-                write!(f, "restore the update strategy, the PVC retention policy and the field managers")
+                write!(
+                    f,
+                    "restore the update strategy, the PVC retention policy and the field managers"
+                )
             }
             Self::Pod { member, to, .. } => write!(f, "resize {member} in place to {to}"),
-            Self::PodTemplate { to, .. } => write!(f, "set {to} in the template, and mark the pods as updated"),
+            Self::PodTemplate { to, .. } => {
+                write!(f, "set {to} in the template, and mark the pods as updated")
+            }
         }
     }
 }
@@ -201,7 +252,11 @@ impl ResizeEffect {
         let rules: &[(&[&'static str], &'static str, &'static str)] = match self {
             Self::Claims { .. } => &[(&["get", "patch"], "", "persistentvolumeclaims")],
             Self::Recreate(..) => &[
-                (&["get", "create", "patch", "delete"], "apps", "statefulsets"),
+                (
+                    &["get", "create", "patch", "delete"],
+                    "apps",
+                    "statefulsets",
+                ),
                 (&["get"], "apps", "controllerrevisions"),
             ],
             Self::Pod { .. } => &[(&["get"], "", "pods"), (&["patch"], "", "pods/resize")],
@@ -213,7 +268,11 @@ impl ResizeEffect {
         };
         let rules = rules.iter();
         rules
-            .flat_map(|(verbs, group, resource)| verbs.iter().map(|verb| Permission::new(verb, group, resource)))
+            .flat_map(|(verbs, group, resource)| {
+                verbs
+                    .iter()
+                    .map(|verb| Permission::new(verb, group, resource))
+            })
             .collect()
     }
 }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectRef, StorageChange, Timeout};
 use crate::model::{PodName, WorkloadName};
 
-/// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can plan the remaining ones.
+/// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can
+/// plan the remaining ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RollingRestart {
@@ -15,15 +16,18 @@ pub struct RollingRestart {
     pub kind: RestartKind,
     /// The pods. One is done when its uid no longer exists.
     pub pods: Vec<ObjectRef>,
-    /// The revision of the template of each StatefulSet. Another one means that somebody has changed it.
+    /// The revision of the template of each StatefulSet. Another one means that somebody has
+    /// changed it.
     pub revisions: BTreeMap<WorkloadName, String>,
     /// The return to an earlier template (`--to-revision`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revert: Option<Revert>,
-    /// Whether the new template has other commands or volume mounts. A declaration that pods keep their roles is about the old one.
+    /// Whether the new template has other commands or volume mounts. A declaration that pods keep
+    /// their roles is about the old one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_startup: bool,
-    /// The member that was promoted last, according to the journals. It matters only while that member is down.
+    /// The member that was promoted last, according to the journals. It matters only while that
+    /// member is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_promoted: Option<PodName>,
     /// The change of the volumes for which pods are replaced.
@@ -40,7 +44,8 @@ pub struct Revert {
     pub set: WorkloadName,
     /// The images of the containers in that template.
     pub images: Vec<String>,
-    /// The later revisions with other images that no pod has any more. They may have changed the data.
+    /// The later revisions with other images that no pod has any more. They may have changed the
+    /// data.
     pub passed: Vec<String>,
     /// The revision of the template that is replaced first; `None` if that is done.
     pub from: Option<String>,
@@ -49,7 +54,13 @@ pub struct Revert {
 impl RollingRestart {
     /// What remains after the first run. A later `resume` must not replace the template again.
     pub fn remainder(&self) -> Self {
-        Self { revert: self.revert.clone().map(|revert| Revert { from: None, ..revert }), ..self.clone() }
+        Self {
+            revert: self.revert.clone().map(|revert| Revert {
+                from: None,
+                ..revert
+            }),
+            ..self.clone()
+        }
     }
 }
 
@@ -65,7 +76,8 @@ pub enum RestartKind {
     Rollout,
     /// Like `Rollout` for at most one member. The update strategy stays `OnDelete`.
     Canary,
-    /// Volumes are expanded. Only the members restart whose file system does not grow while it is mounted.
+    /// Volumes are expanded. Only the members restart whose file system does not grow while it is
+    /// mounted.
     Expansion,
     /// The members restart on copies of their volumes, with another class or size.
     Migration,

@@ -3,10 +3,14 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Stage, Step, Undo, UndoRules};
+use super::{
+    Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Stage, Step, Undo,
+    UndoRules,
+};
 use crate::model::{PodName, Rule};
 
-/// How long the roles count as known after a run has paused writes. A manual promotion is unlikely within this time.
+/// How long the roles count as known after a run has paused writes. A manual promotion is unlikely
+/// within this time.
 pub const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 
 /// One line of a journal.
@@ -27,7 +31,8 @@ pub enum JournalEvent {
     Opened,
     /// The run was resumed.
     Resumed,
-    /// The effect of a step is about to be sent. If no entry follows, it may or may not have been applied.
+    /// The effect of a step is about to be sent. If no entry follows, it may or may not have been
+    /// applied.
     Began { step: usize },
     /// A step is done: its effect was applied, and its expected result holds.
     Done { step: usize },
@@ -52,10 +57,15 @@ pub enum JournalEvent {
 impl JournalEvent {
     fn step(&self) -> Option<usize> {
         match self {
-            Self::Began { step } | Self::Done { step } | Self::Failed { step, .. } | Self::Interrupted { step } => {
-                Some(*step)
-            }
-            Self::Opened | Self::Resumed | Self::Finished | Self::Undone { .. } | Self::Abandoned => None,
+            Self::Began { step }
+            | Self::Done { step }
+            | Self::Failed { step, .. }
+            | Self::Interrupted { step } => Some(*step),
+            Self::Opened
+            | Self::Resumed
+            | Self::Finished
+            | Self::Undone { .. }
+            | Self::Abandoned => None,
         }
     }
 }
@@ -125,10 +135,19 @@ impl Run {
             None => return Err(Unreadable::Broken("format is missing".to_owned())),
         }
         let plan: Plan = serde_json::from_value(value).map_err(broken)?;
-        let entries: Vec<JournalEntry> =
-            entries.lines().map(serde_json::from_str).collect::<Result<_, _>>().map_err(broken)?;
-        if entries.iter().filter_map(|entry| entry.event.step()).any(|step| step > plan.step_count()) {
-            return Err(Unreadable::Broken("an entry refers to a step that does not exist".to_owned()));
+        let entries: Vec<JournalEntry> = entries
+            .lines()
+            .map(serde_json::from_str)
+            .collect::<Result<_, _>>()
+            .map_err(broken)?;
+        if entries
+            .iter()
+            .filter_map(|entry| entry.event.step())
+            .any(|step| step > plan.step_count())
+        {
+            return Err(Unreadable::Broken(
+                "an entry refers to a step that does not exist".to_owned(),
+            ));
         }
         Ok(Self { plan, entries })
     }
@@ -160,12 +179,19 @@ impl Run {
             Some(JournalEvent::Finished) => RunStatus::Finished,
             Some(JournalEvent::Undone { by }) => RunStatus::Undone { by: by.clone() },
             Some(JournalEvent::Abandoned) => RunStatus::Abandoned,
-            Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped { step: *step, why: why.clone() },
-            Some(JournalEvent::Interrupted { step }) => {
-                RunStatus::Stopped { step: *step, why: "interrupted".to_owned() }
-            }
+            Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped {
+                step: *step,
+                why: why.clone(),
+            },
+            Some(JournalEvent::Interrupted { step }) => RunStatus::Stopped {
+                step: *step,
+                why: "interrupted".to_owned(),
+            },
             Some(
-                JournalEvent::Opened | JournalEvent::Resumed | JournalEvent::Began { .. } | JournalEvent::Done { .. },
+                JournalEvent::Opened
+                | JournalEvent::Resumed
+                | JournalEvent::Began { .. }
+                | JournalEvent::Done { .. },
             )
             | None => RunStatus::Open,
         }
@@ -176,52 +202,80 @@ impl Run {
         self.unfinished_summary().is_some()
     }
 
-    /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at step 3 of 8: timed out".
+    /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at
+    /// step 3 of 8: timed out".
     pub fn unfinished_summary(&self) -> Option<String> {
         let (goal, steps) = (&self.plan.goal, self.plan.step_count());
         match self.status() {
             RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
-            RunStatus::Stopped { step, why } => Some(format!("{goal} stopped at step {} of {steps}: {why}", step + 1)),
+            RunStatus::Stopped { step, why } => Some(format!(
+                "{goal} stopped at step {} of {steps}: {why}",
+                step + 1
+            )),
             RunStatus::Finished | RunStatus::Undone { .. } | RunStatus::Abandoned => None,
         }
     }
 
     /// Whether it was undone or abandoned, or is an undo itself: nothing is left to revert.
     pub fn is_closed(&self) -> bool {
-        matches!(self.status(), RunStatus::Undone { .. } | RunStatus::Abandoned)
-            || matches!(self.plan.goal, Goal::Undo { .. })
+        matches!(
+            self.status(),
+            RunStatus::Undone { .. } | RunStatus::Abandoned
+        ) || matches!(self.plan.goal, Goal::Undo { .. })
     }
 
     /// If the run has passed its point of no return, returns the reason why it cannot be undone.
     pub fn irreversible_reason(&self) -> Option<&str> {
-        self.plan.steps().enumerate().find_map(|(at, step)| match &step.undo {
-            Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => Some(why.as_str()),
-            // A new member needs the slot or the membership that earlier steps have created.
-            Undo::Impossible { why } if self.has_added_member(at, &step.effect) => Some(why.as_str()),
-            Undo::PointOfNoReturn { .. } | Undo::Reverse(_) | Undo::NotNeeded { .. } | Undo::Impossible { .. } => None,
-        })
+        self.plan
+            .steps()
+            .enumerate()
+            .find_map(|(at, step)| match &step.undo {
+                Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => {
+                    Some(why.as_str())
+                }
+                // A new member needs the slot or the membership that earlier steps have created.
+                Undo::Impossible { why } if self.has_added_member(at, &step.effect) => {
+                    Some(why.as_str())
+                }
+                Undo::PointOfNoReturn { .. }
+                | Undo::Reverse(_)
+                | Undo::NotNeeded { .. }
+                | Undo::Impossible { .. } => None,
+            })
     }
 
     fn has_added_member(&self, step: usize, effect: &Effect) -> bool {
-        matches!(effect, Effect::SetReplicas { from, to } if from < to) && self.progress(step) != Progress::Waiting
+        matches!(effect, Effect::SetReplicas { from, to } if from < to)
+            && self.progress(step) != Progress::Waiting
     }
 
     /// The steps that were started and that an undo would revert.
     pub fn changes(&self) -> impl Iterator<Item = &Step> {
-        let started = self.plan.steps().enumerate().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
-        started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
+        let started = self
+            .plan
+            .steps()
+            .enumerate()
+            .filter(|(index, _)| self.progress(*index) != Progress::Waiting);
+        started
+            .map(|(_, step)| step)
+            .filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
-    /// The effects of `changes`, without those that the run itself has reverted, such as a fence and its removal.
+    /// The effects of `changes`, without those that the run itself has reverted, such as a fence
+    /// and its removal.
     pub fn lasting_effects(&self) -> Vec<&Effect> {
         let mut effects: Vec<&Effect> = Vec::new();
         for (index, step) in self.plan.steps().enumerate() {
             let Undo::Reverse(reversal) = &step.undo else {
                 let is_fence = matches!(step.effect, Effect::Fence { fenced: true, .. });
-                effects.extend((is_fence && self.progress(index) != Progress::Waiting).then_some(&step.effect));
+                effects.extend(
+                    (is_fence && self.progress(index) != Progress::Waiting).then_some(&step.effect),
+                );
                 continue;
             };
-            let reverted = effects.iter().position(|effect| **effect == reversal.effect);
+            let reverted = effects
+                .iter()
+                .position(|effect| **effect == reversal.effect);
             match (self.progress(index), reverted) {
                 (Progress::Done, Some(reverted)) => _ = effects.remove(reverted),
                 (Progress::Waiting, _) | (_, Some(_)) => {}
@@ -233,7 +287,10 @@ impl Run {
 
     /// The rules of the phases that have started.
     pub fn undo_rules(&self) -> impl Iterator<Item = &UndoRules> {
-        let started = self.plan.numbered_phases().filter(|(steps, _)| self.progress(steps.start) != Progress::Waiting);
+        let started = self
+            .plan
+            .numbered_phases()
+            .filter(|(steps, _)| self.progress(steps.start) != Progress::Waiting);
         started.map(|(_, phase)| &phase.undo)
     }
 
@@ -244,14 +301,19 @@ impl Run {
 
     /// Whether an undo would violate a rule.
     pub fn undo_violates(&self, rule: Rule) -> bool {
-        self.undo_rules().flat_map(|rules| &rules.risks).any(|(risk, _)| *risk == rule)
+        self.undo_rules()
+            .flat_map(|rules| &rules.risks)
+            .any(|(risk, _)| *risk == rule)
     }
 
-    /// Whether it only goes forward ([`OnFailure::Close`]), and has finished or left nothing to revert. A new pod ends the drain of its member.
+    /// Whether it only goes forward ([`OnFailure::Close`]), and has finished or left nothing to
+    /// revert. A new pod ends the drain of its member.
     pub fn has_nothing_to_revert(&self) -> bool {
         let steps = || self.plan.steps().enumerate();
         let deleted = steps().find_map(|(index, step)| {
-            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else { return None };
+            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else {
+                return None;
+            };
             (self.progress(index) == Progress::Done).then_some(pod.name.as_str())
         });
         let leaves_nothing = |step: &Step| {
@@ -260,16 +322,26 @@ impl Run {
                 || deleted.is_some_and(|pod| step.effect.members() == [pod])
         };
         let mut started = steps().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
-        self.plan.phases.iter().any(|phase| phase.on_failure == OnFailure::Close)
-            && (self.status() == RunStatus::Finished || started.all(|(_, step)| leaves_nothing(step)))
+        self.plan
+            .phases
+            .iter()
+            .any(|phase| phase.on_failure == OnFailure::Close)
+            && (self.status() == RunStatus::Finished
+                || started.all(|(_, step)| leaves_nothing(step)))
     }
 
     /// What follows if it stops now.
     pub fn on_interruption(&self) -> OnInterruption {
-        let ruled = self.plan.numbered_phases().filter(|(_, phase)| phase.on_interruption != OnInterruption::Resume);
+        let ruled = self
+            .plan
+            .numbered_phases()
+            .filter(|(_, phase)| phase.on_interruption != OnInterruption::Resume);
         match ruled.last() {
             Some((steps, phase))
-                if steps.clone().next_back().is_some_and(|last| self.progress(last) == Progress::Waiting) =>
+                if steps
+                    .clone()
+                    .next_back()
+                    .is_some_and(|last| self.progress(last) == Progress::Waiting) =>
             {
                 phase.on_interruption
             }
@@ -279,21 +351,35 @@ impl Run {
 
     /// Whether the first step of its downtime may have been sent.
     pub fn has_started_downtime(&self) -> bool {
-        self.plan.downtime().is_some_and(|steps| self.progress(*steps.start()) != Progress::Waiting)
+        self.plan
+            .downtime()
+            .is_some_and(|steps| self.progress(*steps.start()) != Progress::Waiting)
     }
 
-    /// Whether a step that is done must run again when the run is resumed: a member that is copied has kept running, and its changes since
-    /// then may not fit into the downtime.
+    /// Whether a step that is done must run again when the run is resumed: a member that is copied
+    /// has kept running, and its changes since then may not fit into the downtime.
     pub fn is_outdated(&self, step: &Step) -> bool {
-        matches!(step.effect, Effect::Relocate { stage: Stage::Copy, .. }) && !self.has_started_downtime()
+        matches!(
+            step.effect,
+            Effect::Relocate {
+                stage: Stage::Copy,
+                ..
+            }
+        ) && !self.has_started_downtime()
     }
 
     /// Whether it has paused writes a moment ago, and was neither resumed nor suspended since.
     pub fn has_just_paused_writes(&self, now: Timestamp) -> bool {
-        let Some(downtime) = self.plan.downtime() else { return false };
-        let first = JournalEvent::Began { step: *downtime.start() };
+        let Some(downtime) = self.plan.downtime() else {
+            return false;
+        };
+        let first = JournalEvent::Began {
+            step: *downtime.start(),
+        };
         let mut since = self.entries.iter().skip_while(|entry| entry.event != first);
-        since.next().is_some_and(|began| now.duration_since(began.at) < ROLES_KNOWN_FOR)
+        since
+            .next()
+            .is_some_and(|began| now.duration_since(began.at) < ROLES_KNOWN_FOR)
             && since.all(|entry| entry.event != JournalEvent::Resumed)
     }
 
@@ -304,27 +390,43 @@ impl Run {
 
     /// Whether the effect of its point of no return may have been sent.
     pub fn has_started_point_of_no_return(&self) -> bool {
-        self.plan.point_of_no_return().is_some_and(|step| self.progress(step) != Progress::Waiting)
+        self.plan
+            .point_of_no_return()
+            .is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
 
-    /// Applies the result of another run, if that is its undo. Only the journal of the undo records the result: no crash can come
-    /// between two writes.
+    /// Applies the result of another run, if that is its undo. Only the journal of the undo records
+    /// the result: no crash can come between two writes.
     pub fn apply_undo(&mut self, undo: &Self) {
         let is_own_undo = matches!(&undo.plan.goal, Goal::Undo { of } if *of == self.plan.id);
         // An undo that could not cancel the point of no return has reverted nothing.
         let was_too_late = undo.steps_done() == 0 && self.has_started_point_of_no_return();
         let event = match undo.status() {
-            RunStatus::Finished => JournalEvent::Undone { by: undo.plan.id.clone() },
+            RunStatus::Finished => JournalEvent::Undone {
+                by: undo.plan.id.clone(),
+            },
             RunStatus::Abandoned if !was_too_late => JournalEvent::Abandoned,
-            RunStatus::Abandoned | RunStatus::Open | RunStatus::Stopped { .. } | RunStatus::Undone { .. } => return,
+            RunStatus::Abandoned
+            | RunStatus::Open
+            | RunStatus::Stopped { .. }
+            | RunStatus::Undone { .. } => return,
         };
-        self.entries
-            .extend(undo.entries.last().filter(|_| is_own_undo).map(|end| JournalEntry { event, ..end.clone() }));
+        self.entries.extend(
+            undo.entries
+                .last()
+                .filter(|_| is_own_undo)
+                .map(|end| JournalEntry {
+                    event,
+                    ..end.clone()
+                }),
+        );
     }
 
     /// Counts the steps that are done.
     pub fn steps_done(&self) -> usize {
-        (0..self.plan.step_count()).filter(|step| self.progress(*step) == Progress::Done).count()
+        (0..self.plan.step_count())
+            .filter(|step| self.progress(*step) == Progress::Done)
+            .count()
     }
 
     /// Returns the first entry: who started the run, and when.

@@ -12,7 +12,10 @@ pub enum Sequence {
     /// `restart`, `rollout`, and a change of all volumes.
     Rolling(RollingRestart),
     /// The migration of a member, after the switchover from it.
-    Migration { pod: PodName, options: MigrateOptions },
+    Migration {
+        pod: PodName,
+        options: MigrateOptions,
+    },
     /// `drain`. What remains follows from the state of the node.
     Drain(Drain),
 }
@@ -29,7 +32,8 @@ pub struct Drain {
     pub options: MigrateOptions,
 }
 
-/// The flags of `migrate` that apply to each of its runs. Overrides do not: each plan needs its own.
+/// The flags of `migrate` that apply to each of its runs. Overrides do not: each plan needs its
+/// own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrateOptions {
@@ -52,7 +56,8 @@ impl Sequence {
         }
     }
 
-    /// What it names beyond the database of its run. The cluster cannot confirm that, so the journal must be trusted.
+    /// What it names beyond the database of its run. The cluster cannot confirm that, so the
+    /// journal must be trusted.
     pub fn foreign_part(&self) -> Option<&'static str> {
         let copy = match self {
             Self::Drain(_) => return Some("other members of a node"),

@@ -30,10 +30,19 @@ impl Step {
     /// Creates a step without checks, whose effect can be sent again.
     pub fn idempotent(effect: Effect, undo: Undo, timeout: Timeout) -> Self {
         let (requires, ensures) = (Vec::new(), Vec::new());
-        Self { when: When::Always, requires, effect, applied_when: AppliedWhen::Idempotent, ensures, undo, timeout }
+        Self {
+            when: When::Always,
+            requires,
+            effect,
+            applied_when: AppliedWhen::Idempotent,
+            ensures,
+            undo,
+            timeout,
+        }
     }
 
-    /// Creates a step that is done when `done` holds. The same check tells a later run that the effect was applied.
+    /// Creates a step that is done when `done` holds. The same check tells a later run that the
+    /// effect was applied.
     pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {
         Self {
             when: When::Always,
@@ -53,7 +62,8 @@ impl Step {
 pub enum When {
     /// Always. If its result exists already, another user or controller is changing the cluster.
     Always,
-    /// Unless the effect was applied already. For undo steps: what they revert may never have been done.
+    /// Unless the effect was applied already. For undo steps: what they revert may never have been
+    /// done.
     UnlessApplied,
 }
 
@@ -86,7 +96,8 @@ pub enum Undo {
     NotNeeded { why: String },
     /// It cannot be undone, but earlier steps can.
     Impossible { why: String },
-    /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by` reverts a partial application.
+    /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by`
+    /// reverts a partial application.
     PointOfNoReturn {
         /// The step that reverts it.
         by: Box<Reversal>,
@@ -109,7 +120,11 @@ pub struct Reversal {
 impl Undo {
     /// Creates an undo with a step of its own.
     pub fn by(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>) -> Self {
-        Self::Reverse(Box::new(Reversal { effect, applied_when, ensures }))
+        Self::Reverse(Box::new(Reversal {
+            effect,
+            applied_when,
+            ensures,
+        }))
     }
 
     /// Whether it is a point of no return, or cannot be undone itself.
@@ -121,9 +136,20 @@ impl Undo {
 impl Step {
     /// The step that reverts this one, without preconditions; `None` if there is none.
     pub fn reversed(&self) -> Option<Self> {
-        let (Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. }) = &self.undo else { return None };
-        let Reversal { effect, applied_when, ensures } = *reversal.clone();
-        let undo = Undo::by(self.effect.clone(), self.applied_when.clone(), self.ensures.clone());
+        let (Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. }) = &self.undo
+        else {
+            return None;
+        };
+        let Reversal {
+            effect,
+            applied_when,
+            ensures,
+        } = *reversal.clone();
+        let undo = Undo::by(
+            self.effect.clone(),
+            self.applied_when.clone(),
+            self.ensures.clone(),
+        );
         Some(Self {
             when: When::Always,
             requires: Vec::new(),

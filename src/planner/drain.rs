@@ -20,12 +20,13 @@ use super::{Promote, Situation, candidates, holds_clients};
 use crate::analyze::facts::{PodState, Row};
 use crate::engine;
 use crate::model::{
-    Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role, Rule, SyncState,
+    Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role,
+    Rule, SyncState,
 };
 use crate::phrase::{count, kubectl, list};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo, Step, Timeout, Undo,
-    When,
+    AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo,
+    Step, Timeout, Undo, When,
 };
 
 /// Timeout of one request.
@@ -99,7 +100,8 @@ pub enum Clients {
 }
 
 impl Drain {
-    /// The request for the switchover from a member. A member that takes its data along needs no exchange.
+    /// The request for the switchover from a member. A member that takes its data along needs no
+    /// exchange.
     pub fn switchover(&self, from: &PodName) -> Promote {
         Promote {
             expected: Some(from.clone()),
@@ -113,8 +115,13 @@ impl Drain {
 /// Lists the members on the node in the order in which they leave it: the highest ordinal first.
 pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> {
     let node = &request.node;
-    let is_on_node =
-        |row: &&Row| row.node.clone().or_else(|| situation.pinned_node_of(&row.pod)).as_ref() == Some(node);
+    let is_on_node = |row: &&Row| {
+        row.node
+            .clone()
+            .or_else(|| situation.pinned_node_of(&row.pod))
+            .as_ref()
+            == Some(node)
+    };
     let (mut departures, mut stopped) = (Vec::new(), Vec::new());
     for row in situation.database.rows.iter().rev().filter(is_on_node) {
         let way = way(situation, row, request);
@@ -124,12 +131,20 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
         };
         if objections.is_empty() {
             objections = check_departure(situation, row, way, switchover.as_ref(), request);
-            objections.extend(check_together(situation, row, switchover.as_ref(), &stopped));
+            objections.extend(check_together(
+                situation,
+                row,
+                switchover.as_ref(),
+                &stopped,
+            ));
         }
         let (accepted, objections) = match request.overrides.accept(objections) {
             Ok(accepted) => (accepted, Vec::new()),
             // They usually all follow from that.
-            Err(remaining) => (Vec::new(), check_other_nodes(situation, node).map_or(remaining, |one| vec![one])),
+            Err(remaining) => (
+                Vec::new(),
+                check_other_nodes(situation, node).map_or(remaining, |one| vec![one]),
+            ),
         };
         if way == Way::Stop && objections.is_empty() {
             stopped.push(switchover.as_ref().map_or(&row.pod, |one| &one.to).clone());
@@ -149,27 +164,56 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
 
 /// Finds a member that still waits for the end of another drain.
 fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objection> {
-    let mut unscheduled = situation.database.rows.iter().filter(|row| row.node.is_none());
+    let mut unscheduled = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.node.is_none());
     let (member, other) = unscheduled.find_map(|row| {
-        let other = situation.pinned_node_of(&row.pod).filter(|other| other != node)?;
-        situation.node(&other)?.unschedulable.then_some((&row.pod, other))
+        let other = situation
+            .pinned_node_of(&row.pod)
+            .filter(|other| other != node)?;
+        situation
+            .node(&other)?
+            .unschedulable
+            .then_some((&row.pod, other))
     })?;
-    let command = kubectl("uncordon {} && kubectl stateful status -n {} --wait", &[&other, situation.namespace()]);
-    let objection = Rule::Condition.permanent(format!("{member} is down while {other} is cordoned"));
+    let command = kubectl(
+        "uncordon {} && kubectl stateful status -n {} --wait",
+        &[&other, situation.namespace()],
+    );
+    let objection =
+        Rule::Condition.permanent(format!("{member} is down while {other} is cordoned"));
     Some(
-        objection.limit("the database cannot do without both nodes").hint(format!("when {other} is back: `{command}`")),
+        objection
+            .limit("the database cannot do without both nodes")
+            .hint(format!("when {other} is back: `{command}`")),
     )
 }
 
 fn role(situation: &Situation<'_>, row: &Row) -> Option<String> {
     let role = row.role.value()?;
-    let is_leader = situation.topology.member(&row.pod).is_some_and(|member| member.is_leader);
-    Some(if is_leader && *role == Role::Peer { "leader" } else { role.word() }.to_owned())
+    let is_leader = situation
+        .topology
+        .member(&row.pod)
+        .is_some_and(|member| member.is_leader);
+    Some(
+        if is_leader && *role == Role::Peer {
+            "leader"
+        } else {
+            role.word()
+        }
+        .to_owned(),
+    )
 }
 
 fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
     let set = situation.set_of(row.pod.as_str());
-    let volumes: Vec<_> = situation.snapshot.volumes_of(set, &row.pod).map(|(_, volume)| volume).collect();
+    let volumes: Vec<_> = situation
+        .snapshot
+        .volumes_of(set, &row.pod)
+        .map(|(_, volume)| volume)
+        .collect();
     let fits = |node: &Node| {
         node.name() != request.node
             && volumes.iter().all(|volume| volume.is_accessible_from(node))
@@ -194,45 +238,74 @@ fn switchover(
     let has_replicas = is_primary(situation, row) && replicas_of(situation, row).next().is_some();
     let leads = has_replicas || situation.is_leader(&row.pod);
     // A primary that moves is down for one restart, and an exchange would take as long.
-    let restarts_in_place = way != Way::Stop && why_primary_stays(situation, &row.pod, &request.overrides).is_some();
-    if !leads || !situation.engine.can_switch_over() || row.state != PodState::Ready || restarts_in_place {
+    let restarts_in_place =
+        way != Way::Stop && why_primary_stays(situation, &row.pod, &request.overrides).is_some();
+    if !leads
+        || !situation.engine.can_switch_over()
+        || row.state != PodState::Ready
+        || restarts_in_place
+    {
         return Ok(None);
     }
     match best_candidate(situation, row, request) {
         // The others elect a new leader by themselves.
         Err(_) if !has_replicas || request.overrides.allows(Rule::Primary) => Ok(None),
         Err(mut objections) => {
-            let measured = format!("{} is the primary, and a switchover is refused for the reasons above", row.pod);
-            objections
-                .push(Rule::Primary.permanent(measured).limit("without one, there are no writes while it is down"));
+            let measured = format!(
+                "{} is the primary, and a switchover is refused for the reasons above",
+                row.pod
+            );
+            objections.push(
+                Rule::Primary
+                    .permanent(measured)
+                    .limit("without one, there are no writes while it is down"),
+            );
             Err(objections)
         }
         Ok(switchover) => Ok(Some(switchover)),
     }
 }
 
-fn best_candidate(situation: &Situation<'_>, from: &Row, request: &Drain) -> Result<Switchover, Vec<Objection>> {
+fn best_candidate(
+    situation: &Situation<'_>,
+    from: &Row,
+    request: &Drain,
+) -> Result<Switchover, Vec<Objection>> {
     let own = situation.of_set(situation.set_of(from.pod.as_str()));
-    let (situation, promote) = (own.as_ref().unwrap_or(situation), request.switchover(&from.pod));
+    let (situation, promote) = (
+        own.as_ref().unwrap_or(situation),
+        request.switchover(&from.pod),
+    );
     let mut found = candidates(situation, &promote).map_err(|refusal| refusal.objections)?;
     found.retain(|one| {
         one.row.node.as_ref() != Some(&request.node)
-            && (!situation.is_sharded() || replicas_of(situation, from).any(|replica| replica.pod == one.row.pod))
+            && (!situation.is_sharded()
+                || replicas_of(situation, from).any(|replica| replica.pod == one.row.pod))
     });
     // Not by lag, which changes constantly.
     found.sort_by_key(|one| {
-        (!one.is_eligible(), !matches!(one.row.sync, Some(SyncState::Sync | SyncState::Quorum)), one.row.ordinal)
+        (
+            !one.is_eligible(),
+            !matches!(one.row.sync, Some(SyncState::Sync | SyncState::Quorum)),
+            one.row.ordinal,
+        )
     });
-    let none = || vec![Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod))];
+    let none =
+        || vec![Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod))];
     let best = found.into_iter().next().ok_or_else(none)?;
     if !best.is_eligible() {
         return Err(best.objections);
     }
-    let is_exchange = plan_parts(situation, &best.row.pod, &promote).is_ok_and(|parts| parts.exchange.is_some());
-    Ok(Switchover { to: best.row.pod, is_exchange })
+    let is_exchange =
+        plan_parts(situation, &best.row.pod, &promote).is_ok_and(|parts| parts.exchange.is_some());
+    Ok(Switchover {
+        to: best.row.pod,
+        is_exchange,
+    })
 }
 
-/// The reasons against one member leaving while all others stay as they are. A migration has checks of its own.
+/// The reasons against one member leaving while all others stay as they are. A migration has checks
+/// of its own.
 fn check_departure(
     situation: &Situation<'_>,
     row: &Row,
@@ -240,52 +313,93 @@ fn check_departure(
     switchover: Option<&Switchover>,
     request: &Drain,
 ) -> Vec<Objection> {
-    let kinds = [Resource::Pods, Resource::Claims, Resource::Volumes, Resource::Nodes];
-    if let Some(gap) = kinds.into_iter().find_map(|kind| situation.snapshot.gap(kind)) {
+    let kinds = [
+        Resource::Pods,
+        Resource::Claims,
+        Resource::Volumes,
+        Resource::Nodes,
+    ];
+    if let Some(gap) = kinds
+        .into_iter()
+        .find_map(|kind| situation.snapshot.gap(kind))
+    {
         return vec![Rule::NotRead.unknown(gap.to_string())];
     }
     let (node, pod) = (&request.node, &row.pod);
     match way {
         Way::Stopped if request.for_good => {
             let measured = format!("{pod} is down, and its volume is on {node}");
-            let hint = format!("`{}` shows how to start it", situation.command("status", ""));
-            vec![Rule::NotReady.permanent(measured).limit("a volume is copied while its member runs").hint(hint)]
+            let hint = format!(
+                "`{}` shows how to start it",
+                situation.command("status", "")
+            );
+            vec![
+                Rule::NotReady
+                    .permanent(measured)
+                    .limit("a volume is copied while its member runs")
+                    .hint(hint),
+            ]
         }
         Way::Stopped | Way::Migrate => Vec::new(),
         Way::Stop | Way::Move if !situation.node(node).is_some_and(Node::is_ready) => {
             let hint = format!("`{}` shows what to do", situation.command("status", ""));
             let objection = Rule::Node.permanent(format!("node/{node} is NotReady"));
-            vec![objection.limit("only its kubelet can stop a member cleanly").hint(hint)]
+            vec![
+                objection
+                    .limit("only its kubelet can stop a member cleanly")
+                    .hint(hint),
+            ]
         }
         Way::Stop | Way::Move => {
             let mut found = check_eviction(situation, row, way == Way::Move, switchover.is_some());
-            // The old primary takes the place of its successor, and is then as safe to stop as that one is now.
-            let successor =
-                situation.database.rows.iter().filter(|other| switchover.is_some_and(|one| one.to == other.pod));
-            let of_successor = successor.flat_map(|other| check_eviction(situation, other, true, false));
-            found.extend(of_successor.filter(|one| !concerns_new_pod(one.rule) && one.rule != Rule::Pdb));
+            // The old primary takes the place of its successor, and is then as safe to stop as that
+            // one is now.
+            let successor = situation
+                .database
+                .rows
+                .iter()
+                .filter(|other| switchover.is_some_and(|one| one.to == other.pod));
+            let of_successor =
+                successor.flat_map(|other| check_eviction(situation, other, true, false));
+            found.extend(
+                of_successor.filter(|one| !concerns_new_pod(one.rule) && one.rule != Rule::Pdb),
+            );
             found
         }
     }
 }
 
 /// The reasons against evicting a member from a cordoned node.
-fn check_eviction(situation: &Situation<'_>, row: &Row, moves: bool, is_demoted_first: bool) -> Vec<Objection> {
+fn check_eviction(
+    situation: &Situation<'_>,
+    row: &Row,
+    moves: bool,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
     let mut found = check_stop(situation, row, Disruption::Move, is_demoted_first);
     if situation.engine.is_generic() {
-        // Nothing is known that `kubectl drain` would not know, and of two members none could ever stop with a quorum left.
+        // Nothing is known that `kubectl drain` would not know, and of two members none could ever
+        // stop with a quorum left.
         let is_pair = situation.database.rows.len() == 2;
-        found.retain(|one| one.rule != Rule::RoleUnconfirmed && !(is_pair && one.rule == Rule::Quorum));
+        found.retain(|one| {
+            one.rule != Rule::RoleUnconfirmed && !(is_pair && one.rule == Rule::Quorum)
+        });
     }
-    let keeps_writes = moves || is_demoted_first || situation.is_alone() || !situation.is_primary(&row.pod);
+    let keeps_writes =
+        moves || is_demoted_first || situation.is_alone() || !situation.is_primary(&row.pod);
     if !keeps_writes && found.iter().all(|one| one.rule != Rule::Primary) {
         let measured = format!("{} is the primary, and no other node can run it", row.pod);
-        found.push(Rule::Primary.permanent(measured).limit("there are no writes until its node is back"));
+        found.push(
+            Rule::Primary
+                .permanent(measured)
+                .limit("there are no writes until its node is back"),
+        );
     }
     found
 }
 
-/// The reasons against a member being down together with those of its database that are `stopped` before it.
+/// The reasons against a member being down together with those of its database that are `stopped`
+/// before it.
 fn check_together(
     situation: &Situation<'_>,
     row: &Row,
@@ -301,20 +415,47 @@ fn check_together(
         copy.state = CopyState::Unavailable;
     }
     let member = switchover.map_or(&row.pod, |one| &one.to);
-    let is_replica = topology.member(member).is_some_and(|one| one.role == Known::Value(Role::Replica));
-    let shortages = engine::blockers(&topology, member)
-        .into_iter()
-        .map(|one| if one.rule == Rule::LastCopy && is_replica { one.under(Rule::LastReplica) } else { one });
-    let pdbs = situation.sets.iter().filter(|(set, _)| set.ordinal_of(row.pod.as_str()).is_some());
-    let pdbs = pdbs.filter_map(|(_, head)| head.pdbs.value()).flatten();
-    let exhausted = pdbs.filter(|pdb| usize::try_from(pdb.disruptions_allowed).is_ok_and(|n| n <= stopped.len()));
-    let of_pdbs = exhausted.map(|pdb| {
-        Rule::Pdb.permanent(format!("pdb/{} allows {}", pdb.name, count(pdb.disruptions_allowed, "disruption")))
+    let is_replica = topology
+        .member(member)
+        .is_some_and(|one| one.role == Known::Value(Role::Replica));
+    let shortages = engine::blockers(&topology, member).into_iter().map(|one| {
+        if one.rule == Rule::LastCopy && is_replica {
+            one.under(Rule::LastReplica)
+        } else {
+            one
+        }
     });
-    let hint = format!("first move it to another node: `{}`", migrate_command(situation, &row.pod));
+    let pdbs = situation
+        .sets
+        .iter()
+        .filter(|(set, _)| set.ordinal_of(row.pod.as_str()).is_some());
+    let pdbs = pdbs.filter_map(|(_, head)| head.pdbs.value()).flatten();
+    let exhausted = pdbs
+        .filter(|pdb| usize::try_from(pdb.disruptions_allowed).is_ok_and(|n| n <= stopped.len()));
+    let of_pdbs = exhausted.map(|pdb| {
+        Rule::Pdb.permanent(format!(
+            "pdb/{} allows {}",
+            pdb.name,
+            count(pdb.disruptions_allowed, "disruption")
+        ))
+    });
+    let hint = format!(
+        "first move it to another node: `{}`",
+        migrate_command(situation, &row.pod)
+    );
     let together = |one: Objection| {
-        let measured = format!("{} would be down together with {}: {}", row.pod, list(stopped), one.measured);
-        Objection { measured, about: None, ..one }.hint(&hint)
+        let measured = format!(
+            "{} would be down together with {}: {}",
+            row.pod,
+            list(stopped),
+            one.measured
+        );
+        Objection {
+            measured,
+            about: None,
+            ..one
+        }
+        .hint(&hint)
     };
     shortages.chain(of_pdbs).map(together).collect()
 }
@@ -323,13 +464,23 @@ fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> String {
     kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()])
 }
 
-fn clients(situation: &Situation<'_>, row: &Row, way: Way, switchover: Option<&Switchover>) -> Clients {
+fn clients(
+    situation: &Situation<'_>,
+    row: &Row,
+    way: Way,
+    switchover: Option<&Switchover>,
+) -> Clients {
     let serves_alone = situation.is_alone() || situation.is_primary(&row.pod);
     let is_paused = || way != Way::Migrate && holds_clients(situation, &row.pod);
     match (switchover, way, row.sessions.value()) {
         (_, Way::Stopped, _) => Clients::Nothing,
         (Some(_), ..) if holds_clients(situation, &row.pod) => Clients::Wait,
-        (Some(Switchover { is_exchange: true, .. }), ..) => Clients::Restart,
+        (
+            Some(Switchover {
+                is_exchange: true, ..
+            }),
+            ..,
+        ) => Clients::Restart,
         (Some(_), ..) if is_primary(situation, row) => Clients::Switchover,
         (None, Way::Stop, _) if serves_alone => Clients::Outage,
         (None, ..) if serves_alone && is_paused() => Clients::Wait,
@@ -341,24 +492,50 @@ fn clients(situation: &Situation<'_>, row: &Row, way: Way, switchover: Option<&S
 }
 
 /// Plans to cordon the node; `None` if it is cordoned, or does not exist.
-pub fn cordon(situation: &Situation<'_>, node: &NodeName, (id, now): (RunId, Timestamp)) -> Option<Plan> {
-    let found = ObjectRef::of(&situation.node(node).filter(|node| !node.unschedulable)?.meta);
-    let effect = |cordoned| Effect::Cordon { node: found.clone(), cordoned };
-    let is = |cordoned| AppliedWhen::Observed(Check::Node(found.clone(), NodeIs::Cordoned(cordoned)));
+pub fn cordon(
+    situation: &Situation<'_>,
+    node: &NodeName,
+    (id, now): (RunId, Timestamp),
+) -> Option<Plan> {
+    let found = ObjectRef::of(
+        &situation
+            .node(node)
+            .filter(|node| !node.unschedulable)?
+            .meta,
+    );
+    let effect = |cordoned| Effect::Cordon {
+        node: found.clone(),
+        cordoned,
+    };
+    let is =
+        |cordoned| AppliedWhen::Observed(Check::Node(found.clone(), NodeIs::Cordoned(cordoned)));
     let undo = Undo::by(effect(false), is(false), Vec::new());
     let step = Step {
         when: When::UnlessApplied,
         applied_when: is(true),
         ..Step::idempotent(effect(true), undo, REQUEST_TIMEOUT)
     };
-    Some(situation.plan(id, now, Goal::Cordon { node: node.clone() }, Vec::new()).with_phases([Phase::of([step])]))
+    Some(
+        situation
+            .plan(id, now, Goal::Cordon { node: node.clone() }, Vec::new())
+            .with_phases([Phase::of([step])]),
+    )
 }
 
-/// Plans the eviction of a member that stops or moves, as after its switchover; `None` if it has no pod.
-pub fn evict(situation: &Situation<'_>, departure: &Departure, (id, now): (RunId, Timestamp)) -> Option<Plan> {
+/// Plans the eviction of a member that stops or moves, as after its switchover; `None` if it has no
+/// pod.
+pub fn evict(
+    situation: &Situation<'_>,
+    departure: &Departure,
+    (id, now): (RunId, Timestamp),
+) -> Option<Plan> {
     let member = &departure.member;
     let situation = &situation.of_set(situation.set_of(member.as_str()))?;
-    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
+    let row = situation
+        .database
+        .rows
+        .iter()
+        .find(|row| row.pod == *member)?;
     let moves = departure.way == Way::Move;
     let replacement = Replacement {
         as_primary: departure.switchover.is_none() && is_primary(situation, row),
@@ -366,20 +543,48 @@ pub fn evict(situation: &Situation<'_>, departure: &Departure, (id, now): (RunId
         is_awaited: moves && row.state == PodState::Ready,
         safe_to: |pod, state| SafeTo::Evict { pod, state },
     };
-    let goal = Goal::Evict { pod: member.clone(), moves };
-    let mut plan = replace(situation, row, &replacement, situation.plan(id, now, goal, departure.accepted.clone()))?;
+    let goal = Goal::Evict {
+        pod: member.clone(),
+        moves,
+    };
+    let mut plan = replace(
+        situation,
+        row,
+        &replacement,
+        situation.plan(id, now, goal, departure.accepted.clone()),
+    )?;
     let node = ObjectRef::of(&situation.node(row.node.as_ref()?)?.meta);
-    plan.steps_mut().next()?.requires.push(Check::Node(node, NodeIs::Cordoned(true)));
+    plan.steps_mut()
+        .next()?
+        .requires
+        .push(Check::Node(node, NodeIs::Cordoned(true)));
     Some(plan)
 }
 
 /// Runs the checks of an eviction again, immediately before the member is taken down.
-pub(super) fn recheck(situation: &Situation<'_>, plan: &Plan, pod: &ObjectRef, state: PlannedState) -> Vec<Objection> {
-    let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
-    let Some(row) = situation.database.rows.iter().find(is_planned) else {
-        return vec![Rule::Changed.permanent(format!("pod/{} was deleted by another user or controller", pod.name))];
+pub(super) fn recheck(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pod: &ObjectRef,
+    state: PlannedState,
+) -> Vec<Objection> {
+    let is_planned = |row: &&Row| {
+        situation
+            .pod(&row.pod)
+            .is_some_and(|found| found.meta.uid == pod.uid)
     };
-    let mut found = check_eviction(situation, row, matches!(plan.goal, Goal::Evict { moves: true, .. }), false);
+    let Some(row) = situation.database.rows.iter().find(is_planned) else {
+        return vec![Rule::Changed.permanent(format!(
+            "pod/{} was deleted by another user or controller",
+            pod.name
+        ))];
+    };
+    let mut found = check_eviction(
+        situation,
+        row,
+        matches!(plan.goal, Goal::Evict { moves: true, .. }),
+        false,
+    );
     if state == PlannedState::Drained {
         // The engine's first steps have changed its settings, or taken the member out of service.
         let is_out = row.role == Known::Value(Role::Detached);
@@ -387,7 +592,11 @@ pub(super) fn recheck(situation: &Situation<'_>, plan: &Plan, pod: &ObjectRef, s
     }
     if is_primary(situation, row) && state != PlannedState::Primary {
         let measured = format!("{} has become the primary", row.pod);
-        found.push(Rule::PrimaryKept.permanent(measured).limit("the plan is for a replica"));
+        found.push(
+            Rule::PrimaryKept
+                .permanent(measured)
+                .limit("the plan is for a replica"),
+        );
     }
     plan.overrides().remaining(found)
 }

@@ -4,21 +4,42 @@ use super::Situation;
 use crate::analyze::gitops_owner;
 use crate::model::{Code, Finding, Objection, Rule, Service};
 
-/// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and autoscalers.
+/// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and
+/// autoscalers.
 pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
     let from = situation.workload.replicas;
-    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.is_gitops);
+    let owner = situation
+        .database
+        .head
+        .owner
+        .as_ref()
+        .filter(|owner| owner.is_gitops);
     let owner = owner.map(|owner| {
         let source = owner.instead.as_deref().unwrap_or("its source");
-        let when = if owner.reverts { "" } else { " with the next upgrade" };
+        let when = if owner.reverts {
+            ""
+        } else {
+            " with the next upgrade"
+        };
         let direction = if from > to { "up" } else { "down" };
-        format!("{} scales it {direction} to {from} again{when}, unless {source} is changed to {to}", owner.title)
+        format!(
+            "{} scales it {direction} to {from} again{when}, unless {source} is changed to {to}",
+            owner.title
+        )
     });
-    let scalers = situation.database.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
-    owner.into_iter().chain(scalers.map(Finding::message)).collect()
+    let scalers = situation
+        .database
+        .findings
+        .iter()
+        .filter(|finding| finding.code == Code::AutoscalerPresent);
+    owner
+        .into_iter()
+        .chain(scalers.map(Finding::message))
+        .collect()
 }
 
-/// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where this program then owns the field.
+/// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where
+/// this program then owns the field.
 pub(super) const HELM_UPGRADE: &str =
     "the next `helm upgrade` fails halfway (Helm 4), or sends writes to a replica (Helm 3)";
 
@@ -27,21 +48,37 @@ pub(super) fn helm_release(service: &Service) -> Option<&String> {
     service.meta.annotations.get("meta.helm.sh/release-name")
 }
 
-/// Refuses a switchover that makes a Service differ from its chart. A failover cannot wait for the chart.
+/// Refuses a switchover that makes a Service differ from its chart. A failover cannot wait for the
+/// chart.
 pub(super) fn check_helm(service: &Service) -> Option<Objection> {
-    let measured = format!("service/{} belongs to the Helm release {}", service.meta.name, helm_release(service)?);
+    let measured = format!(
+        "service/{} belongs to the Helm release {}",
+        service.meta.name,
+        helm_release(service)?
+    );
     let rule = format!("with another selector than in the chart, {HELM_UPGRADE}");
     let objection = Rule::Gitops.permanent(measured).limit(rule);
-    Some(objection.hint("select the new primary in the chart, or switch back, before the next upgrade"))
+    Some(
+        objection
+            .hint("select the new primary in the chart, or switch back, before the next upgrade"),
+    )
 }
 
-/// Refuses to change a Service that Argo CD or Flux would revert: clients would be sent to the old primary again.
+/// Refuses to change a Service that Argo CD or Flux would revert: clients would be sent to the old
+/// primary again.
 pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
     let owner = gitops_owner(&service.meta, "/Service")?;
-    let measured = format!("service/{} is managed by {} ({})", service.meta.name, owner.title, owner.by);
-    let objection = Rule::Gitops.permanent(measured).limit("a reverted Service would send clients to the old primary");
+    let measured = format!(
+        "service/{} is managed by {} ({})",
+        service.meta.name, owner.title, owner.by
+    );
+    let objection = Rule::Gitops
+        .permanent(measured)
+        .limit("a reverted Service would send clients to the old primary");
     let source = owner.instead.unwrap_or_else(|| "its source".to_owned());
-    Some(objection.hint(format!("set the new primary in {source} at the same time, or suspend its synchronization")))
+    Some(objection.hint(format!(
+        "set the new primary in {source} at the same time, or suspend its synchronization"
+    )))
 }
 
 #[cfg(test)]
@@ -52,19 +89,30 @@ mod tests {
     fn a_service_managed_by_gitops_is_not_changed() {
         let mut service = Service::default();
         "db-rw".clone_into(&mut service.meta.name);
-        let message_and_hint =
-            |service: &Service| check_service_owner(service).map(|one| (one.measured, one.hint.unwrap_or_default()));
+        let message_and_hint = |service: &Service| {
+            check_service_owner(service).map(|one| (one.measured, one.hint.unwrap_or_default()))
+        };
         assert_eq!(message_and_hint(&service), None);
         let id = "argocd.argoproj.io/tracking-id";
         // Copied from the annotations of another object.
-        service.meta.annotations.insert(id.to_owned(), "shop:example.com/Database:shop/db".to_owned());
+        service.meta.annotations.insert(
+            id.to_owned(),
+            "shop:example.com/Database:shop/db".to_owned(),
+        );
         assert_eq!(message_and_hint(&service), None);
-        service.meta.annotations.insert(id.to_owned(), "shop:/Service:shop/db-rw".to_owned());
+        service
+            .meta
+            .annotations
+            .insert(id.to_owned(), "shop:/Service:shop/db-rw".to_owned());
         let (measured, hint) = message_and_hint(&service).unwrap();
-        assert_eq!(measured, format!("service/db-rw is managed by Argo CD (annotation {id})"));
+        assert_eq!(
+            measured,
+            format!("service/db-rw is managed by Argo CD (annotation {id})")
+        );
         assert_eq!(
             hint,
-            "set the new primary in the source of application shop at the same time, or suspend its synchronization"
+            "set the new primary in the source of application shop at the same time, or suspend \
+             its synchronization"
         );
     }
 }

@@ -4,35 +4,63 @@ use super::Situation;
 use super::promote::member_server;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{ContainerName, NodeName, PodName, helper_pod_name};
-use crate::plan::{BoundVolume, Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo};
+use crate::plan::{
+    BoundVolume, Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo,
+};
 
 /// The timeout for the pod to stop.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Asks the engine how a member gets its data onto empty volumes.
 pub(super) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
-    let servers: Vec<_> =
-        situation.database.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
-    let request = RebuildRequest { workload: situation.workload, name, servers: &servers };
+    let servers: Vec<_> = situation
+        .database
+        .rows
+        .iter()
+        .filter_map(|row| member_server(situation, &row.pod).ok())
+        .collect();
+    let request = RebuildRequest {
+        workload: situation.workload,
+        name,
+        servers: &servers,
+    };
     situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
 }
 
-/// Runs a helper pod, and deletes it. With new volumes it can be undone; on fenced ones it changes data.
+/// Runs a helper pod, and deletes it. With new volumes it can be undone; on fenced ones it changes
+/// data.
 pub(super) fn steps(
     (member, container): (&PodName, &ContainerName),
     (volumes, node): (HelperVolumes, Option<NodeName>),
     work: &Rejoin,
 ) -> [Step; 2] {
-    let Rejoin { description, operation, input, port, why, timeout, .. } = work.clone();
-    let (name, delete) = (helper_pod_name(member), delete_step(member, volumes.fenced()));
+    let Rejoin {
+        description,
+        operation,
+        input,
+        port,
+        why,
+        timeout,
+        ..
+    } = work.clone();
+    let (name, delete) = (
+        helper_pod_name(member),
+        delete_step(member, volumes.fenced()),
+    );
     let undo = match volumes {
         HelperVolumes::Fenced(_) => Undo::Impossible { why },
-        HelperVolumes::Replacements | HelperVolumes::First => {
-            Undo::by(delete.effect.clone(), delete.applied_when.clone(), delete.ensures.clone())
-        }
+        HelperVolumes::Replacements | HelperVolumes::First => Undo::by(
+            delete.effect.clone(),
+            delete.applied_when.clone(),
+            delete.ensures.clone(),
+        ),
     };
     // Without an input, the effect itself waits for the end.
-    let ensures = Vec::from_iter(input.as_ref().map(|_| Check::Helper(name.clone(), HelperIs::Successful)));
+    let ensures = Vec::from_iter(
+        input
+            .as_ref()
+            .map(|_| Check::Helper(name.clone(), HelperIs::Successful)),
+    );
     let (member, container) = (member.clone(), container.clone());
     let pod = HelperPod {
         name,
@@ -46,15 +74,30 @@ pub(super) fn steps(
         port,
         records_position: false,
     };
-    [Step { ensures, ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout) }, delete]
+    [
+        Step {
+            ensures,
+            ..Step::idempotent(Effect::RunHelperPod(Box::new(pod)), undo, timeout)
+        },
+        delete,
+    ]
 }
 
 pub(super) fn delete_step(member: &PodName, fenced: &[BoundVolume]) -> Step {
     let helper = helper_pod_name(member);
     let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
-    let undo = Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() };
-    let effect = Effect::DeleteHelperPod { helper, member: member.clone(), fenced: fenced.to_vec() };
-    Step { ensures, ..Step::idempotent(effect, undo, STOP_TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "the helper pod is no longer needed".to_owned(),
+    };
+    let effect = Effect::DeleteHelperPod {
+        helper,
+        member: member.clone(),
+        fenced: fenced.to_vec(),
+    };
+    Step {
+        ensures,
+        ..Step::idempotent(effect, undo, STOP_TIMEOUT)
+    }
 }
 
 /// Makes the first of these steps wait for `checks` too.

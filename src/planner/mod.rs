@@ -39,17 +39,20 @@ mod verified;
 
 pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{
-    Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate, migration_state,
+    Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
+    migration_state,
 };
 pub use pooler::holds_clients;
 pub use promote::{
-    Candidate, Promote, candidates, has_shard_leaders, is_step_down, lead_shards, measure_data_loss, no_replica,
-    promote, promoted_set, repair, transfer,
+    Candidate, Promote, candidates, has_shard_leaders, is_step_down, lead_shards,
+    measure_data_loss, no_replica, promote, promoted_set, repair, transfer,
 };
-pub use recover::{Position, Source, needs_recovery, objections as recovery_objections, positions, recover};
+pub use recover::{
+    Position, Source, needs_recovery, objections as recovery_objections, positions, recover,
+};
 pub use resize::{
-    ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
-    usage_probe,
+    ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation,
+    resize_containers, storage_notes, usage_probe,
 };
 pub use restart::{Action, Restart, Schedule, outline, plan_action, select_pods};
 pub use scale::down::{ScaleDown, scale_down};

@@ -1,4 +1,5 @@
-//! Holds the clients of PgBouncer while there is no primary, so that none of their transactions fails.
+//! Holds the clients of PgBouncer while there is no primary, so that none of their transactions
+//! fails.
 //!
 //! ```text
 //! verify   the admin console works, and the pools lead to the primary; the undo of this step resumes them, after all other undos
@@ -15,34 +16,50 @@ use crate::analyze::facts::poolers::{PoolWay, Pooler, RoutedPool, name, poolers}
 use crate::engines::pgbouncer::{self, PATIENCE_SECONDS, Pool};
 use crate::model::{Objection, PodName, Rule};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Operation, Outage, Phase, Plan, PodIs, Process, Step, Timeout, Undo,
-    UndoRules,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Operation, Outage, Phase, Plan, PodIs, Process,
+    Step, Timeout, Undo, UndoRules,
 };
 
 /// The longest pause for a switchover, in seconds.
 const SWITCHOVER_SECONDS: u64 = 30;
 
-/// The longest pause if the primary gets a new pod, in seconds. After 120 s, PgBouncer fails waiting clients by default.
+/// The longest pause if the primary gets a new pod, in seconds. After 120 s, PgBouncer fails
+/// waiting clients by default.
 const RESTART_SECONDS: u64 = 90;
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
 fn find<'a>(situation: &Situation<'a>) -> Vec<Pooler<'a>> {
-    poolers(situation.snapshot, &situation.statefulsets().collect::<Vec<_>>())
+    poolers(
+        situation.snapshot,
+        &situation.statefulsets().collect::<Vec<_>>(),
+    )
 }
 
 /// Whether any clients of a primary can be held while it is down.
 pub fn holds_clients(situation: &Situation<'_>, primary: &PodName) -> bool {
-    !Pause::new(&find(situation), primary, |_| false).held.is_empty()
+    !Pause::new(&find(situation), primary, |_| false)
+        .held
+        .is_empty()
 }
 
 /// The poolers that would stay with a primary, because they connect to its name.
 pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Option<Objection> {
-    let is_fixed =
-        |one: &RoutedPool<'_>| matches!(one.way, PoolWay::Member) && one.members == std::slice::from_ref(primary);
-    let pooler = find(situation).into_iter().find(|pooler| pooler.pools.iter().any(is_fixed))?;
-    let measured = format!("PgBouncer in {} connects to {primary} by its name", pooler.pod.meta.name);
-    Some(Rule::Clients.permanent(measured).hint("set its host to a Service that selects the primary"))
+    let is_fixed = |one: &RoutedPool<'_>| {
+        matches!(one.way, PoolWay::Member) && one.members == std::slice::from_ref(primary)
+    };
+    let pooler = find(situation)
+        .into_iter()
+        .find(|pooler| pooler.pools.iter().any(is_fixed))?;
+    let measured = format!(
+        "PgBouncer in {} connects to {primary} by its name",
+        pooler.pod.meta.name
+    );
+    Some(
+        Rule::Clients
+            .permanent(measured)
+            .hint("set its host to a Service that selects the primary"),
+    )
 }
 
 /// The poolers in front of a primary.
@@ -60,28 +77,46 @@ struct Pause<'p, 'a> {
 
 impl<'p, 'a> Pause<'p, 'a> {
     /// `is_deleted` tells whether the plan deletes a pod.
-    fn new(poolers: &'p [Pooler<'a>], primary: &PodName, is_deleted: impl Fn(&PodName) -> bool) -> Self {
+    fn new(
+        poolers: &'p [Pooler<'a>],
+        primary: &PodName,
+        is_deleted: impl Fn(&PodName) -> bool,
+    ) -> Self {
         let mut pause = Self::default();
         for pooler in poolers {
             // A pause of somebody else is theirs to end.
-            let pools =
-                pooler.pools.iter().filter(|one| one.members == std::slice::from_ref(primary) && !one.pool.is_paused);
-            let (mut local, remote): (Vec<_>, Vec<_>) = pools.partition(|one| matches!(one.way, PoolWay::Local));
-            let (by_session, mut held): (Vec<_>, Vec<_>) = remote.into_iter().partition(|one| one.pool.is_by_session);
+            let pools = pooler
+                .pools
+                .iter()
+                .filter(|one| one.members == std::slice::from_ref(primary) && !one.pool.is_paused);
+            let (mut local, remote): (Vec<_>, Vec<_>) =
+                pools.partition(|one| matches!(one.way, PoolWay::Local));
+            let (by_session, mut held): (Vec<_>, Vec<_>) =
+                remote.into_iter().partition(|one| one.pool.is_by_session);
             let why = match &pooler.refusal {
                 _ if local.is_empty() && by_session.is_empty() && held.is_empty() => continue,
                 _ if is_deleted(&pooler.pod.name()) => "its pod is replaced".to_owned(),
                 Some(why) => why.clone(),
-                None if !held.iter().chain(&local).all(|one| has_plain_names(&one.pool)) => {
+                None if !held
+                    .iter()
+                    .chain(&local)
+                    .all(|one| has_plain_names(&one.pool)) =>
+                {
                     "a pool has an unusual name".to_owned()
                 }
                 None => {
-                    let reasons =
-                        [(&by_session, "it pools by session"), (&local, "it connects only to its own member")];
-                    let why = reasons.iter().find(|(pools, _)| !pools.is_empty()).map(|(_, why)| (*why).to_owned());
+                    let reasons = [
+                        (&by_session, "it pools by session"),
+                        (&local, "it connects only to its own member"),
+                    ];
+                    let why = reasons
+                        .iter()
+                        .find(|(pools, _)| !pools.is_empty())
+                        .map(|(_, why)| (*why).to_owned());
                     pause.unheld.extend(why.map(|why| (pooler, why)));
                     // A statement for the fallback applies to all pools.
-                    let is_part = |pools: &[_]| pooler.is_shared || pools.len() < pooler.pools.len();
+                    let is_part =
+                        |pools: &[_]| pooler.is_shared || pools.len() < pooler.pools.len();
                     if is_part(&local) {
                         local.retain(|one| !one.pool.is_fallback());
                     }
@@ -89,8 +124,12 @@ impl<'p, 'a> Pause<'p, 'a> {
                         held.retain(|one| !one.pool.is_fallback());
                         pause.partly_held.push(pooler);
                     }
-                    pause.held.extend((!held.is_empty()).then_some((pooler, held)));
-                    pause.local.extend((!local.is_empty()).then_some((pooler, local)));
+                    pause
+                        .held
+                        .extend((!held.is_empty()).then_some((pooler, held)));
+                    pause
+                        .local
+                        .extend((!local.is_empty()).then_some((pooler, local)));
                     continue;
                 }
             };
@@ -100,46 +139,64 @@ impl<'p, 'a> Pause<'p, 'a> {
     }
 
     fn verify(&self, undo: Undo) -> Step {
-        let effect = on_each(&self.held, "check that {} reaches the primary", |pools| pgbouncer::verify(&plain(pools)));
+        let effect = on_each(&self.held, "check that {} reaches the primary", |pools| {
+            pgbouncer::verify(&plain(pools))
+        });
         Step::idempotent(effect, undo, TIMEOUT)
     }
 
     fn pause(&self, seconds: u64) -> Step {
-        let effect = on_each(&self.held, "pause {}", |pools| pgbouncer::pause(&plain(pools), seconds));
+        let effect = on_each(&self.held, "pause {}", |pools| {
+            pgbouncer::pause(&plain(pools), seconds)
+        });
         Step::idempotent(
             effect,
-            Undo::NotNeeded { why: format!("a timer in the pod ends the pause after {seconds} s") },
+            Undo::NotNeeded {
+                why: format!("a timer in the pod ends the pause after {seconds} s"),
+            },
             TIMEOUT,
         )
     }
 
     fn resume(&self) -> Effect {
-        on_each(&self.held, "resume {} once it reaches the primary", |pools| {
-            let is_by_pod =
-                |one: &&RoutedPool<'_>| !matches!(one.way, PoolWay::Service(service) if !service.is_headless());
-            pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod))
-        })
+        on_each(
+            &self.held,
+            "resume {} once it reaches the primary",
+            |pools| {
+                let is_by_pod = |one: &&RoutedPool<'_>| !matches!(one.way, PoolWay::Service(service) if !service.is_headless());
+                pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod))
+            },
+        )
     }
 
     fn notes(&self, seconds: u64) -> Vec<String> {
         let held = (!self.held.is_empty()).then(|| {
             format!(
-                "clients of PgBouncer wait, and get no error, unless a transaction is open for more than {PATIENCE_SECONDS} s; \
-                 the pause ends by itself after {seconds} s"
+                "clients of PgBouncer wait, and get no error, unless a transaction is open for \
+                 more than {PATIENCE_SECONDS} s; the pause ends by itself after {seconds} s"
             )
         });
-        let groups = self.unheld.iter().map(|(pooler, why)| (why, pooler.pod.meta.name.as_str())).into_group_map();
+        let groups = self
+            .unheld
+            .iter()
+            .map(|(pooler, why)| (why, pooler.pod.meta.name.as_str()))
+            .into_group_map();
         let unheld = groups.into_iter().sorted().map(|(why, pods)| {
             format!(
-                "{} is not paused, because {why}: open transactions fail, and new ones may fail or wait for up to \
-                 server_login_retry (15 s by default)",
+                "{} is not paused, because {why}: open transactions fail, and new ones may fail or \
+                 wait for up to server_login_retry (15 s by default)",
                 name(&pods)
             )
         });
-        let pods: Vec<&str> = self.partly_held.iter().map(|pooler| pooler.pod.meta.name.as_str()).collect();
+        let pods: Vec<&str> = self
+            .partly_held
+            .iter()
+            .map(|pooler| pooler.pod.meta.name.as_str())
+            .collect();
         let partly_held = (!pods.is_empty()).then(|| {
             format!(
-                "{} has other clients too, so those of a database that gets its first one meanwhile may fail",
+                "{} has other clients too, so those of a database that gets its first one \
+                 meanwhile may fail",
                 name(&pods)
             )
         });
@@ -165,48 +222,89 @@ fn on_each<'a>(
     description: &str,
     operation: impl Fn(&[&RoutedPool<'a>]) -> Operation,
 ) -> Effect {
-    let pods: Vec<&str> = poolers.iter().map(|(pooler, _)| pooler.pod.meta.name.as_str()).collect();
+    let pods: Vec<&str> = poolers
+        .iter()
+        .map(|(pooler, _)| pooler.pod.meta.name.as_str())
+        .collect();
     let command = |(pooler, pools): &(&Pooler<'a>, Vec<&RoutedPool<'a>>)| Process {
         pod: ObjectRef::of(&pooler.pod.meta),
         container: pooler.container.clone(),
         operation: operation(pools),
     };
     let description = description.replace("{}", &name(&pods));
-    Effect::Poolers { commands: poolers.iter().map(command).collect(), description }
+    Effect::Poolers {
+        commands: poolers.iter().map(command).collect(),
+        description,
+    }
 }
 
 fn no_undo() -> Undo {
-    Undo::NotNeeded { why: "clients must reach the primary".to_owned() }
+    Undo::NotNeeded {
+        why: "clients must reach the primary".to_owned(),
+    }
 }
 
 /// Adds the pause to the plan of a switchover from `primary`.
-pub(super) fn around_switchover(situation: &Situation<'_>, primary: &PodName, mut plan: Plan) -> Plan {
+pub(super) fn around_switchover(
+    situation: &Situation<'_>,
+    primary: &PodName,
+    mut plan: Plan,
+) -> Plan {
     let poolers = find(situation);
     let pause = Pause::new(&poolers, primary, |pod| plan.deletes_pod(pod));
-    let seconds = if let Goal::Exchange { .. } = plan.goal { RESTART_SECONDS } else { SWITCHOVER_SECONDS };
+    let seconds = if let Goal::Exchange { .. } = plan.goal {
+        RESTART_SECONDS
+    } else {
+        SWITCHOVER_SECONDS
+    };
     plan.interim_notes.extend(pause.notes(seconds));
     let is_down = |phase: &Phase| phase.outage == Some(Outage::Down);
-    let (Some(first), Some(last)) = (plan.phases.iter().position(is_down), plan.phases.iter().rposition(is_down))
-    else {
+    let (Some(first), Some(last)) = (
+        plan.phases.iter().position(is_down),
+        plan.phases.iter().rposition(is_down),
+    ) else {
         return plan;
     };
-    let like = |phase: &Phase, step| Phase { undo: UndoRules::default(), ..phase.with([step]) };
+    let like = |phase: &Phase, step| Phase {
+        undo: UndoRules::default(),
+        ..phase.with([step])
+    };
     if !pause.local.is_empty() {
-        let effect =
-            on_each(&pause.local, "disconnect the clients of {}", |pools| pgbouncer::disconnect(&plain(pools)));
-        plan.phases.insert(last + 1, Phase::of([Step::idempotent(effect, no_undo(), TIMEOUT)]));
+        let effect = on_each(&pause.local, "disconnect the clients of {}", |pools| {
+            pgbouncer::disconnect(&plain(pools))
+        });
+        plan.phases.insert(
+            last + 1,
+            Phase::of([Step::idempotent(effect, no_undo(), TIMEOUT)]),
+        );
     }
     if pause.held.is_empty() {
         return plan;
     }
-    let verify = like(&plan.phases[0], pause.verify(Undo::by(pause.resume(), AppliedWhen::Idempotent, Vec::new())));
+    let verify = like(
+        &plan.phases[0],
+        pause.verify(Undo::by(
+            pause.resume(),
+            AppliedWhen::Idempotent,
+            Vec::new(),
+        )),
+    );
     let hold = like(&plan.phases[first], pause.pause(seconds));
-    let resume =
-        Phase { outage: Some(Outage::Down), ..Phase::of([Step::idempotent(pause.resume(), no_undo(), TIMEOUT)]) };
+    let resume = Phase {
+        outage: Some(Outage::Down),
+        ..Phase::of([Step::idempotent(pause.resume(), no_undo(), TIMEOUT)])
+    };
     plan.phases.push(Phase::of([pause.verify(no_undo())]));
     plan.phases.insert(last + 1, resume);
     plan.phases.insert(first, hold);
-    plan.phases.insert(0, Phase { outage: None, is_batch: false, ..verify });
+    plan.phases.insert(
+        0,
+        Phase {
+            outage: None,
+            is_batch: false,
+            ..verify
+        },
+    );
     plan
 }
 
@@ -215,21 +313,52 @@ pub(super) fn around_restart(situation: &Situation<'_>, primary: &PodName, mut p
     let poolers = find(situation);
     let pause = Pause::new(&poolers, primary, |pod| pod == primary);
     plan.interim_notes.extend(pause.notes(RESTART_SECONDS));
-    let eviction = plan
-        .steps()
-        .enumerate()
-        .find_map(|(at, step)| if let Effect::Evict { pod } = &step.effect { Some((at, pod.clone())) } else { None });
-    let (Some((at, pod)), [phase], false) = (eviction, &plan.phases[..], pause.held.is_empty()) else { return plan };
-    let (before, [evict, wait, after @ ..]) = phase.steps.split_at(at) else { return plan };
+    let eviction = plan.steps().enumerate().find_map(|(at, step)| {
+        if let Effect::Evict { pod } = &step.effect {
+            Some((at, pod.clone()))
+        } else {
+            None
+        }
+    });
+    let (Some((at, pod)), [phase], false) = (eviction, &plan.phases[..], pause.held.is_empty())
+    else {
+        return plan;
+    };
+    let (before, [evict, wait, after @ ..]) = phase.steps.split_at(at) else {
+        return plan;
+    };
     // Clients must not wait for these checks, nor for the replicas.
-    let hold = Step { requires: evict.requires.clone(), ..pause.pause(RESTART_SECONDS) };
-    let effect = Effect::Wait { description: format!("wait for the new pod of {primary}") };
-    let is_back = Step { effect, ensures: vec![Check::Pod(pod, PodIs::Replaced)], ..wait.clone() };
-    let paused = [hold, evict.clone(), is_back, Step::idempotent(pause.resume(), no_undo(), TIMEOUT)];
+    let hold = Step {
+        requires: evict.requires.clone(),
+        ..pause.pause(RESTART_SECONDS)
+    };
+    let effect = Effect::Wait {
+        description: format!("wait for the new pod of {primary}"),
+    };
+    let is_back = Step {
+        effect,
+        ensures: vec![Check::Pod(pod, PodIs::Replaced)],
+        ..wait.clone()
+    };
+    let paused = [
+        hold,
+        evict.clone(),
+        is_back,
+        Step::idempotent(pause.resume(), no_undo(), TIMEOUT),
+    ];
     let phases = [
         phase.with(before.iter().cloned()),
-        Phase { outage: Some(Outage::Down), ..phase.with(paused) },
-        phase.with([wait].into_iter().chain(after).cloned().chain([pause.verify(no_undo())])),
+        Phase {
+            outage: Some(Outage::Down),
+            ..phase.with(paused)
+        },
+        phase.with(
+            [wait]
+                .into_iter()
+                .chain(after)
+                .cloned()
+                .chain([pause.verify(no_undo())]),
+        ),
     ];
     plan.with_phases(phases)
 }

@@ -12,11 +12,26 @@ pub fn primary(situation: &Situation<'_>) -> Result<PodName, String> {
     let topology = &situation.topology;
     let primaries: Vec<_> = topology.primaries().map(|member| &member.pod).collect();
     if primaries.len() > 1 {
-        return Err(format!("{} has several primaries: {}", situation.display(), few(&primaries)));
+        return Err(format!(
+            "{} has several primaries: {}",
+            situation.display(),
+            few(&primaries)
+        ));
     }
-    let serving = topology.leaders().chain(topology.serving()).next().map(|member| &member.pod);
-    let only = if let [only] = &situation.database.rows[..] { Some(&only.pod) } else { None };
-    serving.or(only).cloned().ok_or_else(|| format!("{} has no known primary", situation.display()))
+    let serving = topology
+        .leaders()
+        .chain(topology.serving())
+        .next()
+        .map(|member| &member.pod);
+    let only = if let [only] = &situation.database.rows[..] {
+        Some(&only.pod)
+    } else {
+        None
+    };
+    serving
+        .or(only)
+        .cloned()
+        .ok_or_else(|| format!("{} has no known primary", situation.display()))
 }
 
 /// The replica with the least lag, or a peer that is not the leader.
@@ -31,11 +46,20 @@ pub fn replica(situation: &Situation<'_>) -> Result<PodName, String> {
             && member.receiving != Some(Known::Value(false))
     };
     let lag = |member: &&Member| {
-        let measured = member.lag.as_ref().map_or([None; 2], |lag| [lag.bytes.value(), lag.delay_ms.value()]);
+        let measured = member
+            .lag
+            .as_ref()
+            .map_or([None; 2], |lag| [lag.bytes.value(), lag.delay_ms.value()]);
         measured.map(|amount| amount.copied().unwrap_or(u64::MAX))
     };
-    let best = situation.topology.members.iter().filter(follows).min_by_key(lag);
-    best.map(|member| member.pod.clone()).ok_or_else(|| format!("{} has no working replica", situation.display()))
+    let best = situation
+        .topology
+        .members
+        .iter()
+        .filter(follows)
+        .min_by_key(lag);
+    best.map(|member| member.pod.clone())
+        .ok_or_else(|| format!("{} has no working replica", situation.display()))
 }
 
 /// A command in a member.
@@ -45,13 +69,22 @@ pub struct Session {
     pub argv: Vec<String>,
 }
 
-/// Runs the user's words, or without any the engine's client; `None` if they name no program and no client is known.
+/// Runs the user's words, or without any the engine's client; `None` if they name no program and no
+/// client is known.
 pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
     let container = situation.container_of(member);
     let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
-    let logged_in = (situation.engine.console)(situation.set_of(member.as_str()), &container, &borrowed);
+    let logged_in =
+        (situation.engine.console)(situation.set_of(member.as_str()), &container, &borrowed);
     let is_program = words.first().is_some_and(|word| !word.starts_with('-'));
     let argv = logged_in.or_else(|| is_program.then(|| words.to_vec()))?;
-    let role = situation.topology.member(member).and_then(|member| member.role.value().copied());
-    Some(Session { role, container, argv })
+    let role = situation
+        .topology
+        .member(member)
+        .and_then(|member| member.role.value().copied());
+    Some(Session {
+        role,
+        container,
+        argv,
+    })
 }

@@ -8,9 +8,9 @@ use crate::analyze::{Analysis, Criteria};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
-    Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node, NodeName, Objection,
-    ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume,
-    Workload, retained_for,
+    Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node,
+    NodeName, Objection, ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
+    Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, Step, WorkloadRef};
 
@@ -36,14 +36,27 @@ pub struct Situation<'a> {
 
 impl<'a> Situation<'a> {
     /// Analyzes one StatefulSet of a snapshot; `None` if it is not in the snapshot.
-    pub fn new(snapshot: &'a Snapshot, uid: &Uid, container: Option<&'a str>, criteria: &Criteria) -> Option<Self> {
-        let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
+    pub fn new(
+        snapshot: &'a Snapshot,
+        uid: &Uid,
+        container: Option<&'a str>,
+        criteria: &Criteria,
+    ) -> Option<Self> {
+        let workload = snapshot
+            .workloads
+            .iter()
+            .find(|workload| workload.meta.uid == *uid)?;
         let sets = snapshot.database_of(workload);
         let analysed = Analysis::new(snapshot, criteria).database(&sets);
-        let heads = sets.iter().copied().zip(analysed.sets.iter().map(|set| set.head.clone())).collect();
+        let heads = sets
+            .iter()
+            .copied()
+            .zip(analysed.sets.iter().map(|set| set.head.clone()))
+            .collect();
         let (mut database, topology) = analysed.seen_from(uid)?;
         let (engine, recognised) = engines::recognise(workload, criteria.engine.as_deref());
-        // `status` shows a system without the engine's client as generic. That is a guess, and must not lift the engine's checks.
+        // `status` shows a system without the engine's client as generic. That is a guess, and must
+        // not lift the engine's checks.
         if database.head.engine.engine != recognised.engine {
             database.head.engine = recognised;
         }
@@ -62,16 +75,29 @@ impl<'a> Situation<'a> {
             container,
             max_lag_bytes,
         };
-        let members = situation.database.rows.iter().filter(|row| row.wanted).map(|row| row.pod.clone());
+        let members = situation
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.wanted)
+            .map(|row| row.pod.clone());
         situation.routes = Routes::of(snapshot, &sets, members, situation.is_sharded());
         Some(situation)
     }
 
     /// Makes a plan without notes. The caller adds the phases.
-    pub(super) fn plan(&self, id: RunId, now: Timestamp, goal: Goal, accepted: Vec<Accepted>) -> Plan {
+    pub(super) fn plan(
+        &self,
+        id: RunId,
+        now: Timestamp,
+        goal: Goal,
+        accepted: Vec<Accepted>,
+    ) -> Plan {
         let set = self.workload;
         let is_mounted = |claim: &&Claim| {
-            let uses = |pod: &Pod| self.owns_pod(pod) && pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name);
+            let uses = |pod: &Pod| {
+                self.owns_pod(pod) && pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name)
+            };
             claim.meta.namespace == set.meta.namespace && self.snapshot.pods.iter().any(uses)
         };
         Plan {
@@ -80,7 +106,11 @@ impl<'a> Situation<'a> {
             made_at: now,
             goal,
             workload: WorkloadRef::of(set),
-            others: self.statefulsets().filter(|other| other.meta.uid != set.meta.uid).map(WorkloadRef::of).collect(),
+            others: self
+                .statefulsets()
+                .filter(|other| other.meta.uid != set.meta.uid)
+                .map(WorkloadRef::of)
+                .collect(),
             engine: self.database.head.engine.engine.clone(),
             container: self.container.map(str::to_owned),
             probe_timeout: None,
@@ -98,7 +128,13 @@ impl<'a> Situation<'a> {
             unreachable: Vec::new(),
             absent: Vec::new(),
             part_of: None,
-            claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
+            claims: self
+                .snapshot
+                .claims
+                .iter()
+                .filter(is_mounted)
+                .map(|claim| ObjectRef::of(&claim.meta))
+                .collect(),
             phases: Vec::new(),
         }
     }
@@ -115,30 +151,53 @@ impl<'a> Situation<'a> {
 
     /// The StatefulSet of a member.
     pub fn set_of(&self, member: &str) -> &'a Workload {
-        self.statefulsets().find(|set| set.ordinal_of(member).is_some()).unwrap_or(self.workload)
+        self.statefulsets()
+            .find(|set| set.ordinal_of(member).is_some())
+            .unwrap_or(self.workload)
     }
 
     /// Whether a PVC is older than the PVCs of all members that take part in the cluster.
     pub(super) fn predates_members(&self, name: &ClaimName) -> bool {
         let namespace = &self.workload.meta.namespace;
         let claim = |name: &ClaimName| {
-            self.snapshot.claims.iter().find(|one| one.meta.namespace == *namespace && one.meta.name == name.0)
+            self.snapshot
+                .claims
+                .iter()
+                .find(|one| one.meta.namespace == *namespace && one.meta.name == name.0)
         };
-        let members =
-            self.database.rows.iter().filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
-        claim(name)
-            .is_some_and(|own| own.predates(members.flat_map(|row| &row.claims).filter_map(|one| claim(&one.name))))
+        let members = self
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
+        claim(name).is_some_and(|own| {
+            own.predates(
+                members
+                    .flat_map(|row| &row.claims)
+                    .filter_map(|one| claim(&one.name)),
+            )
+        })
     }
 
     /// Whether the database has one member, and knows of no other.
     pub fn is_alone(&self) -> bool {
-        self.database.rows.len() == 1 && self.topology.members_without_pod.value().is_none_or(Vec::is_empty)
+        self.database.rows.len() == 1
+            && self
+                .topology
+                .members_without_pod
+                .value()
+                .is_none_or(Vec::is_empty)
     }
 
-    /// Whether a member is the only leader of its peers, and that is the role which `promote` gives.
+    /// Whether a member is the only leader of its peers, and that is the role which `promote`
+    /// gives.
     pub fn is_leader(&self, member: &PodName) -> bool {
         self.engine.can_switch_over()
-            && self.topology.leaders().map(|leader| (&leader.pod, leader.is_leader)).eq([(member, true)])
+            && self
+                .topology
+                .leaders()
+                .map(|leader| (&leader.pod, leader.is_leader))
+                .eq([(member, true)])
     }
 
     /// Whether a member is the primary.
@@ -153,7 +212,10 @@ impl<'a> Situation<'a> {
 
     /// Whether there are several primaries, each for a shard, at least one of them with a replica.
     pub fn is_sharded(&self) -> bool {
-        self.database.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
+        self.database
+            .rows
+            .iter()
+            .any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
     /// Whether `pod` is the only primary, or the primary of a shard.
@@ -166,15 +228,26 @@ impl<'a> Situation<'a> {
         self.with_answers(self.engine.promoter.as_ref()?.manager.check_no_other)
     }
 
-    /// The steps that make a failover manager forget former pods: those that it lists now, or any that it lists `after_restart`.
+    /// The steps that make a failover manager forget former pods: those that it lists now, or any
+    /// that it lists `after_restart`.
     pub(super) fn manager_cleanup(&self, after_restart: bool) -> Vec<Step> {
-        let forget = self.engine.promoter.as_ref().map(|promoter| promoter.manager.forget_former_pods);
-        forget.map(|forget| self.with_answers(|answers| forget(answers, after_restart))).unwrap_or_default()
+        let forget = self
+            .engine
+            .promoter
+            .as_ref()
+            .map(|promoter| promoter.manager.forget_former_pods);
+        forget
+            .map(|forget| self.with_answers(|answers| forget(answers, after_restart)))
+            .unwrap_or_default()
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
     pub fn display(&self) -> String {
-        format!("{} in {}", self.workload.display(), self.workload.meta.namespace)
+        format!(
+            "{} in {}",
+            self.workload.display(),
+            self.workload.meta.namespace
+        )
     }
 
     /// The note of every plan that restarts a member.
@@ -189,9 +262,16 @@ impl<'a> Situation<'a> {
 
     /// Why a member is not yet in its cluster with all its data; `None` if all are.
     pub fn out_of_sync(&self) -> Option<String> {
-        let members = self.database.rows.iter().filter(|row| row.wanted && !self.is_primary(&row.pod));
-        let mut objections = members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
-        objections.find(|one| one.kind == ObjectionKind::Transient).map(|one| one.measured)
+        let members = self
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.wanted && !self.is_primary(&row.pod));
+        let mut objections =
+            members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
+        objections
+            .find(|one| one.kind == ObjectionKind::Transient)
+            .map(|one| one.measured)
     }
 
     /// Whether all members are ready.
@@ -199,27 +279,45 @@ impl<'a> Situation<'a> {
         self.database.head.is_ready() && self.snapshot.has_read(Resource::Pods)
     }
 
-    /// A command of this program for the database, with its namespace. Each of `flags` has a leading space.
+    /// A command of this program for the database, with its namespace. Each of `flags` has a
+    /// leading space.
     pub(super) fn command(&self, subcommand: &str, flags: &str) -> String {
         let (name, namespace) = (self.workload.database_name(), &self.workload.meta.namespace);
-        crate::phrase::kubectl(&format!("stateful {subcommand} {{}}{flags} -n {{}}"), &[&name, namespace])
+        crate::phrase::kubectl(
+            &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
+            &[&name, namespace],
+        )
     }
 
     /// The command that deletes the old volumes of the StatefulSet.
     pub(super) fn cleanup_command(&self) -> String {
-        crate::phrase::kubectl("stateful cleanup {} -n {}", &[&self.workload.meta.name, self.namespace()])
+        crate::phrase::kubectl(
+            "stateful cleanup {} -n {}",
+            &[&self.workload.meta.name, self.namespace()],
+        )
     }
 
-    /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals, including those of other StatefulSets.
+    /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals,
+    /// including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.database.rows.iter().filter(move |row| if self.is_own(row) { row.ordinal < end } else { row.wanted })
+        self.database.rows.iter().filter(move |row| {
+            if self.is_own(row) {
+                row.ordinal < end
+            } else {
+                row.wanted
+            }
+        })
     }
 
     /// The rows of all other ordinals in range, in the order of their removal: the highest first.
     pub(super) fn removed(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.database.rows.iter().rev().filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
+        self.database
+            .rows
+            .iter()
+            .rev()
+            .filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
     }
 
     fn is_own(&self, row: &Row) -> bool {
@@ -228,13 +326,22 @@ impl<'a> Situation<'a> {
 
     /// Why the pod of a member is not ready: the first finding about it, or else its state.
     pub fn problem_of(&self, member: &PodName) -> Option<String> {
-        let is_problem = |finding: &&Finding| finding.subject.is_pod(member) && !finding.code.is_precaution();
+        let is_problem =
+            |finding: &&Finding| finding.subject.is_pod(member) && !finding.code.is_precaution();
         let finding = self.database.findings.iter().find(is_problem);
-        let state = || match &self.database.rows.iter().find(|row| row.pod == *member)?.state {
+        let state = || match &self
+            .database
+            .rows
+            .iter()
+            .find(|row| row.pod == *member)?
+            .state
+        {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => {
                 Some(format!("pod/{member} is not ready: {why}"))
             }
-            PodState::Ready | PodState::Terminating | PodState::Missing | PodState::Unknown(_) => None,
+            PodState::Ready | PodState::Terminating | PodState::Missing | PodState::Unknown(_) => {
+                None
+            }
         };
         finding.map(Finding::message).or_else(state)
     }
@@ -246,8 +353,12 @@ impl<'a> Situation<'a> {
 
     /// The node that a volume of a member is pinned to.
     pub(super) fn pinned_node_of(&self, member: &PodName) -> Option<NodeName> {
-        let mut volumes = self.snapshot.volumes_of(self.set_of(member.as_str()), member);
-        volumes.find_map(|(_, volume)| self.pinned_node(volume)).map(NodeName)
+        let mut volumes = self
+            .snapshot
+            .volumes_of(self.set_of(member.as_str()), member);
+        volumes
+            .find_map(|(_, volume)| self.pinned_node(volume))
+            .map(NodeName)
     }
 
     /// How the cluster starts again without its majority.
@@ -258,7 +369,9 @@ impl<'a> Situation<'a> {
     /// The container of the server of a member, which may have no pod.
     pub(super) fn container_of(&self, member: &PodName) -> ContainerName {
         let pod = super::promote::clients::pod_or_template(self, member);
-        self.container(&pod).or_else(|| self.server_container()).unwrap_or_default()
+        self.container(&pod)
+            .or_else(|| self.server_container())
+            .unwrap_or_default()
     }
 
     /// The node of a member.
@@ -268,35 +381,46 @@ impl<'a> Situation<'a> {
 
     /// Finds a pod of the database.
     pub(super) fn pod(&self, name: &PodName) -> Option<&'a Pod> {
-        self.snapshot.pods.iter().find(|pod| pod.meta.name == name.0 && self.owns_pod(pod))
+        self.snapshot
+            .pods
+            .iter()
+            .find(|pod| pod.meta.name == name.0 && self.owns_pod(pod))
     }
 
-    /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the volumes of the plan. Another pod with
-    /// the same name may have other data.
+    /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the
+    /// volumes of the plan. Another pod with the same name may have other data.
     pub(super) fn member(&self, plan: &Plan, planned: &ObjectRef) -> Known<Option<&'a Pod>> {
         let found = self
             .pod(&PodName(planned.name.clone()))
             .filter(|pod| pod.meta.uid == planned.uid || self.has_planned_claims(plan, pod));
-        let gap = [Resource::Pods, Resource::Claims].into_iter().find_map(|resource| self.snapshot.gap(resource));
+        let gap = [Resource::Pods, Resource::Claims]
+            .into_iter()
+            .find_map(|resource| self.snapshot.gap(resource));
         match (found, gap) {
             (None, Some(gap)) => Known::unknown(gap.to_string()),
             (found, _) => Known::Value(found),
         }
     }
 
-    /// Whether a pod has PVCs, and all of them existed when the plan was made, or have the volume that it gives them.
+    /// Whether a pod has PVCs, and all of them existed when the plan was made, or have the volume
+    /// that it gives them.
     pub(super) fn has_planned_claims(&self, plan: &Plan, pod: &Pod) -> bool {
         let is_planned = |name: &ClaimName| {
-            let claim = self
-                .snapshot
-                .claims
-                .iter()
-                .find(|claim| claim.meta.namespace == self.workload.meta.namespace && claim.meta.name == name.0);
-            let mut rebound =
-                plan.rebindings().flat_map(|(_, rebinding)| &rebinding.claims).filter(|one| one.name == name.0);
+            let claim = self.snapshot.claims.iter().find(|claim| {
+                claim.meta.namespace == self.workload.meta.namespace && claim.meta.name == name.0
+            });
+            let mut rebound = plan
+                .rebindings()
+                .flat_map(|(_, rebinding)| &rebinding.claims)
+                .filter(|one| one.name == name.0);
             claim.is_some_and(|claim| {
                 plan.claims.iter().any(|one| one.uid == claim.meta.uid)
-                    || rebound.any(|one| claim.volume.as_ref().is_some_and(|volume| volume.0 == one.to.name))
+                    || rebound.any(|one| {
+                        claim
+                            .volume
+                            .as_ref()
+                            .is_some_and(|volume| volume.0 == one.to.name)
+                    })
             })
         };
         !pod.claims.is_empty() && pod.claims.iter().all(|(_, name)| is_planned(name))
@@ -304,12 +428,16 @@ impl<'a> Situation<'a> {
 
     /// Whether a member cannot start, because it may be a former primary.
     pub(super) fn is_fenced(&self, member: &PodName) -> bool {
-        self.snapshot.volumes_of(self.set_of(member.as_str()), member).any(|(_, volume)| volume.is_fenced())
+        self.snapshot
+            .volumes_of(self.set_of(member.as_str()), member)
+            .any(|(_, volume)| volume.is_fenced())
     }
 
     /// The PVCs of a member that have a PV.
     pub(super) fn bound_volumes(&self, member: &PodName) -> Vec<BoundVolume> {
-        let volumes = self.snapshot.volumes_of(self.set_of(member.as_str()), member);
+        let volumes = self
+            .snapshot
+            .volumes_of(self.set_of(member.as_str()), member);
         volumes
             .map(|(claim, volume)| BoundVolume {
                 claim: ObjectRef::of(&claim.meta),
@@ -323,15 +451,24 @@ impl<'a> Situation<'a> {
         self.nodes.get(name.as_str())
     }
 
-    /// Whether pods may still run on a node that cannot stop them. One that is deleted or out of service was declared to be off.
+    /// Whether pods may still run on a node that cannot stop them. One that is deleted or out of
+    /// service was declared to be off.
     pub(super) fn is_silent(&self, node: &NodeName) -> bool {
-        self.node(node).is_some_and(|node| !node.is_ready() && !node.is_out_of_service())
+        self.node(node)
+            .is_some_and(|node| !node.is_ready() && !node.is_out_of_service())
     }
 
-    /// A node that is down or deleted, and to which a volume is still attached. Kubernetes detaches it after six minutes.
+    /// A node that is down or deleted, and to which a volume is still attached. Kubernetes detaches
+    /// it after six minutes.
     pub(super) fn stranded_on(&self, volume: &Volume) -> Option<&NodeName> {
-        let attachments = self.snapshot.attachments.iter().filter(|one| one.volume == Some(volume.name()));
-        attachments.map(|one| &one.node).find(|node| !self.node(node).is_some_and(Node::is_ready))
+        let attachments = self
+            .snapshot
+            .attachments
+            .iter()
+            .filter(|one| one.volume == Some(volume.name()));
+        attachments
+            .map(|one| &one.node)
+            .find(|node| !self.node(node).is_some_and(Node::is_ready))
     }
 
     /// The command that removes a pod without its kubelet.
@@ -343,14 +480,27 @@ impl<'a> Situation<'a> {
     pub fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
         let namespace = &self.workload.meta.namespace;
         let label = retained_for(namespace, member);
-        let labelled = self.snapshot.volumes.iter().filter(|one| one.meta.labels.get(RETAINED_LABEL) == Some(&label));
+        let labelled = self
+            .snapshot
+            .volumes
+            .iter()
+            .filter(|one| one.meta.labels.get(RETAINED_LABEL) == Some(&label));
         // The label may be a hash.
-        labelled.filter(|volume| volume.claim.as_ref().is_none_or(|claim| claim.namespace == *namespace)).collect()
+        labelled
+            .filter(|volume| {
+                volume
+                    .claim
+                    .as_ref()
+                    .is_none_or(|claim| claim.namespace == *namespace)
+            })
+            .collect()
     }
 
     /// Whether a pod belongs to the database.
     fn owns_pod(&self, pod: &Pod) -> bool {
-        pod.meta.controller().is_some_and(|owner| self.statefulsets().any(|set| owner.uid == set.meta.uid))
+        pod.meta
+            .controller()
+            .is_some_and(|owner| self.statefulsets().any(|set| owner.uid == set.meta.uid))
     }
 
     /// Passes the probe output of the database's pods to a function of the engine.
@@ -358,31 +508,61 @@ impl<'a> Situation<'a> {
         self.with_answers_except(&[], read)
     }
 
-    /// Whether a member has not followed an earlier promotion: it is detached, or a replica on an older timeline.
+    /// Whether a member has not followed an earlier promotion: it is detached, or a replica on an
+    /// older timeline.
     pub(super) fn is_left_behind(&self, pod: &PodName) -> bool {
-        let newest = self.topology.members.iter().filter_map(|member| member.timeline).max();
+        let newest = self
+            .topology
+            .members
+            .iter()
+            .filter_map(|member| member.timeline)
+            .max();
         self.topology.member(pod).is_some_and(|member| {
             member.role == Known::Value(Role::Detached)
                 || member.role == Known::Value(Role::Replica) && member.timeline < newest
         })
     }
 
-    /// Like [`Self::with_answers`], without those of the `optional` members that do not respond or were left behind.
-    pub(super) fn with_answers_except<T>(&self, optional: &[PodName], read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+    /// Like [`Self::with_answers`], without those of the `optional` members that do not respond or
+    /// were left behind.
+    pub(super) fn with_answers_except<T>(
+        &self,
+        optional: &[PodName],
+        read: impl FnOnce(&ProbeAnswers<'_>) -> T,
+    ) -> T {
         let takes_part = |pod: &PodName| self.topology.has_role(pod) && !self.is_left_behind(pod);
-        let mut pods = self.snapshot.pods_of(&self.statefulsets().collect::<Vec<_>>());
+        let mut pods = self
+            .snapshot
+            .pods_of(&self.statefulsets().collect::<Vec<_>>());
         pods.retain(|pod| !optional.contains(&pod.name()) || takes_part(&pod.name()));
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();
-        read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })
+        read(&ProbeAnswers {
+            pods: &pods,
+            outputs: &outputs,
+            topology: &self.topology,
+        })
     }
 
     /// Describes the downtime of a member for the engine.
     pub(super) fn maintenance_request(&self, member: &PodName) -> RemovalRequest<'a> {
-        let others = self.database.rows.iter().filter(|row| row.wanted && row.pod != *member);
-        let remaining = others.filter_map(|row| self.pod(&row.pod)).map(|pod| (pod, self.container(pod))).collect();
+        let others = self
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.wanted && row.pod != *member);
+        let remaining = others
+            .filter_map(|row| self.pod(&row.pod))
+            .map(|pod| (pod, self.container(pod)))
+            .collect();
         let container = self.pod(member).and_then(|pod| self.container(pod));
-        RemovalRequest { workload: self.workload, name: member.clone(), container, remaining, throttle: None }
+        RemovalRequest {
+            workload: self.workload,
+            name: member.clone(),
+            container,
+            remaining,
+            throttle: None,
+        }
     }
 
     /// The timeout for one of its pods to stop, in seconds.
@@ -392,19 +572,40 @@ impl<'a> Situation<'a> {
 
     /// The same database, analysed from one of its StatefulSets.
     pub(super) fn of_set(&self, set: &Workload) -> Option<Self> {
-        let criteria = Criteria { max_lag_bytes: self.max_lag_bytes, engine: Some(self.engine.name.to_owned()) };
+        let criteria = Criteria {
+            max_lag_bytes: self.max_lag_bytes,
+            engine: Some(self.engine.name.to_owned()),
+        };
         Self::new(self.snapshot, &set.meta.uid, self.container, &criteria)
     }
 
     /// The container of the server in the pod template.
     pub fn server_container(&self) -> Option<ContainerName> {
-        let of_pod = self.snapshot.pods_of(&[self.workload]).first().and_then(|pod| self.container(pod));
-        let first = || self.workload.template.containers.first().map(|container| container.name.clone());
-        self.container.map(ContainerName::from).or(of_pod).or_else(first)
+        let of_pod = self
+            .snapshot
+            .pods_of(&[self.workload])
+            .first()
+            .and_then(|pod| self.container(pod));
+        let first = || {
+            self.workload
+                .template
+                .containers
+                .first()
+                .map(|container| container.name.clone())
+        };
+        self.container
+            .map(ContainerName::from)
+            .or(of_pod)
+            .or_else(first)
     }
 
     /// The container in which to run commands.
     pub(super) fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        engines::container(self.engine, self.set_of(&pod.meta.name), pod, self.container)
+        engines::container(
+            self.engine,
+            self.set_of(&pod.meta.name),
+            pod,
+            self.container,
+        )
     }
 }

@@ -1,4 +1,5 @@
-//! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a command does with it.
+//! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a
+//! command does with it.
 
 use super::Situation;
 use super::promote::why_primary_stays;
@@ -20,7 +21,8 @@ pub(super) enum Disruption {
     Rebuild,
 }
 
-/// The reasons not to stop a member now. `is_demoted_first` leaves out those that apply only to a primary.
+/// The reasons not to stop a member now. `is_demoted_first` leaves out those that apply only to a
+/// primary.
 pub(super) fn may_stop(
     situation: &Situation<'_>,
     row: &Row,
@@ -29,7 +31,11 @@ pub(super) fn may_stop(
 ) -> Vec<Objection> {
     let unavoidable = unavoidable(situation, row);
     let applies = |Objection { rule, .. }: &&Objection| match how {
-        _ if unavoidable.contains(rule) && (how != Disruption::Rebuild || *rule == Rule::LastReplica) => false,
+        _ if unavoidable.contains(rule)
+            && (how != Disruption::Rebuild || *rule == Rule::LastReplica) =>
+        {
+            false
+        }
         _ if is_demoted_first && matches!(rule, Rule::Primary | Rule::LastCopy) => false,
         // A restart has its own checks of revisions: it may be the way out of a stuck rollout.
         Disruption::Restart => *rule != Rule::Rollout,
@@ -37,10 +43,17 @@ pub(super) fn may_stop(
         Disruption::MoveOffDeadNode => *rule == Rule::FormerPrimary,
         Disruption::Rebuild if row.state != PodState::Ready => *rule == Rule::LowerOrdinals,
         // The role that it loses with its old volumes.
-        Disruption::Rebuild if *rule == Rule::RoleReset => row.role.value() != Some(&Role::Detached),
+        Disruption::Rebuild if *rule == Rule::RoleReset => {
+            row.role.value() != Some(&Role::Detached)
+        }
         Disruption::Rebuild => !matches!(rule, Rule::Node | Rule::History | Rule::Clusters),
     };
-    let mut found: Vec<_> = row.objections.iter().filter(applies).map(|one| for_refusal(row, one.clone())).collect();
+    let mut found: Vec<_> = row
+        .objections
+        .iter()
+        .filter(applies)
+        .map(|one| for_refusal(row, one.clone()))
+        .collect();
     match how {
         Disruption::Restart | Disruption::Move if !is_demoted_first => {
             found.extend(check_persistence(situation, &row.pod));
@@ -52,12 +65,18 @@ pub(super) fn may_stop(
     found
 }
 
-/// The rules that no order of steps could keep in this installation. The plan states what they mean, and is confirmed for that.
+/// The rules that no order of steps could keep in this installation. The plan states what they
+/// mean, and is confirmed for that.
 fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
     let mut rules = Vec::new();
     if situation.is_alone() {
         rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
-        rules.extend(situation.engine.is_generic().then_some(Rule::RoleUnconfirmed));
+        rules.extend(
+            situation
+                .engine
+                .is_generic()
+                .then_some(Rule::RoleUnconfirmed),
+        );
     } else if situation.is_sole_primary(&row.pod)
         && why_primary_stays(situation, &row.pod, &Overrides::default()).is_some()
     {
@@ -68,54 +87,78 @@ fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
 }
 
 fn has_one_replica(situation: &Situation<'_>) -> bool {
-    situation.database.rows.iter().filter(|row| row.wanted).count() == 2
+    situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted)
+        .count()
+        == 2
 }
 
 /// What clients notice while a member is down, if no other one can serve them.
 pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
     if situation.is_alone() {
-        return Some(format!("{member} is the only member: the database is DOWN until its new pod is ready"));
+        return Some(format!(
+            "{member} is the only member: the database is DOWN until its new pod is ready"
+        ));
     }
     if !situation.is_sole_primary(member) {
         return None;
     }
     let why = why_primary_stays(situation, member, &Overrides::default())?;
-    Some(format!("{member} stays the primary, and writes pause until its new pod is ready: {why}"))
+    Some(format!(
+        "{member} stays the primary, and writes pause until its new pod is ready: {why}"
+    ))
 }
 
 /// What the primary lacks while its only replica is down.
 pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
     let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
-    (is_replica && has_one_replica(situation)).then(|| format!("the primary has no replica while {member} is down"))
+    (is_replica && has_one_replica(situation))
+        .then(|| format!("the primary has no replica while {member} is down"))
 }
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.
 pub(super) fn concerns_new_pod(rule: Rule) -> bool {
     use Rule::{Claim, Clusters, Deleting, Ephemeral, FormerPrimary, History, Node, RoleReset};
-    matches!(rule, RoleReset | FormerPrimary | Ephemeral | Claim | Node | Deleting | Clusters | History)
+    matches!(
+        rule,
+        RoleReset | FormerPrimary | Ephemeral | Claim | Node | Deleting | Clusters | History
+    )
 }
 
 /// Adds what a row of `status` does not need: the member, the rule, and the way out.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most rules need no hint")]
 fn for_refusal(row: &Row, objection: Objection) -> Objection {
     let limit = match objection.rule {
-        Rule::Backup | Rule::TwoPrimaries | Rule::LowerOrdinals | Rule::FormerPrimary => objection.rule.text(),
+        Rule::Backup | Rule::TwoPrimaries | Rule::LowerOrdinals | Rule::FormerPrimary => {
+            objection.rule.text()
+        }
         rule if concerns_new_pod(rule) => Rule::RoleReset.text(),
         _ => NEEDS_OTHERS,
     };
     let hint = match objection.rule {
         Rule::Clusters => Some(
-            "if a new template has split a member off: save its writes, run `kubectl rollout undo`, and delete only its pod",
+            "if a new template has split a member off: save its writes, run `kubectl rollout \
+             undo`, and delete only its pod",
         ),
         Rule::TwoPrimaries => Some(
-            "save the writes of the wrong primary, and make it a replica first (standby.signal; `replicaof` in its configuration)",
+            "save the writes of the wrong primary, and make it a replica first (standby.signal; \
+             `replicaof` in its configuration)",
         ),
         Rule::LowerOrdinals => Some("repair the members from the lowest ordinal"),
         Rule::FormerPrimary => Some("override only if it was a replica when it went down"),
         _ => None,
     };
     let measured = format!("{}: {}", row.pod, objection.measured);
-    Objection { measured, about: None, hint: hint.map(str::to_owned), ..objection }.limit(limit)
+    Objection {
+        measured,
+        about: None,
+        hint: hint.map(str::to_owned),
+        ..objection
+    }
+    .limit(limit)
 }
 
 /// The column has no other reason for a primary than its role.
@@ -123,33 +166,54 @@ fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     if !situation.is_primary(&row.pod) {
         return Vec::new();
     }
-    let backup = situation.topology.objections.iter().find(|one| one.is_about(&row.pod) && one.rule == Rule::Backup);
-    let manager = situation
-        .other_manager()
-        .map(|one| Rule::Replaced.objection(one.kind, one.measured).hint("make them promote another member first"));
-    backup.map(|one| for_refusal(row, one.clone())).into_iter().chain(manager).collect()
+    let backup = situation
+        .topology
+        .objections
+        .iter()
+        .find(|one| one.is_about(&row.pod) && one.rule == Rule::Backup);
+    let manager = situation.other_manager().map(|one| {
+        Rule::Replaced
+            .objection(one.kind, one.measured)
+            .hint("make them promote another member first")
+    });
+    backup
+        .map(|one| for_refusal(row, one.clone()))
+        .into_iter()
+        .chain(manager)
+        .collect()
 }
 
-/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
+/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory
+/// restarts empty.
 fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let role = situation.topology.member(member).and_then(|one| one.role.value());
-    let finding =
-        situation.database.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject.is_pod(member));
+    let role = situation
+        .topology
+        .member(member)
+        .and_then(|one| one.role.value());
+    let finding = situation
+        .database
+        .findings
+        .iter()
+        .find(|one| one.code == Code::PersistenceOff && one.subject.is_pod(member));
     let objection = match finding {
-        Some(finding) => Rule::EmptyPrimary.permanent(finding.message()).limit(&finding.why),
+        Some(finding) => Rule::EmptyPrimary
+            .permanent(finding.message())
+            .limit(&finding.why),
         // The settings of a running server do not show which file its next start reads.
-        None => check_restart(situation, member).filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
+        None => check_restart(situation, member)
+            .filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
     };
-    let hint = "make sure that the configuration of its next start loads the saved data, or switch over to a replica";
+    let hint = "make sure that the configuration of its next start loads the saved data, or switch \
+                over to a replica";
     Some(objection.hint(hint))
 }
 
 /// A member that is down could not save its latest data.
 pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let risk = situation.with_answers(|answers| (situation.engine.restart.risk)(answers, member))?;
-    Some(
-        Rule::EmptyPrimary
-            .permanent(risk)
-            .hint(format!("run a failover first: `{}`", situation.command("promote", " --failover"))),
-    )
+    let risk =
+        situation.with_answers(|answers| (situation.engine.restart.risk)(answers, member))?;
+    Some(Rule::EmptyPrimary.permanent(risk).hint(format!(
+        "run a failover first: `{}`",
+        situation.command("promote", " --failover")
+    )))
 }

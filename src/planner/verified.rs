@@ -1,4 +1,5 @@
-//! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified` is set.
+//! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified`
+//! is set.
 
 use super::Refusal;
 use crate::engine::Engine;
@@ -6,7 +7,8 @@ use crate::engines;
 use crate::model::{Objection, Rule};
 use crate::plan::{Effect, Goal, Plan};
 
-/// Returns the plan if its engine was tested on a real cluster, or if `unverified` is set: it is marked then.
+/// Returns the plan if its engine was tested on a real cluster, or if `unverified` is set: it is
+/// marked then.
 ///
 /// Plans that finish or undo an earlier run always pass.
 ///
@@ -23,7 +25,11 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         | Goal::Migrate { .. }
         | Goal::Evict { .. }
         | Goal::Restart { .. } => !engine.is_verified,
-        Goal::ScaleUp { .. } if plan.steps().any(|step| matches!(step.effect, Effect::RunHelperPod(_))) => {
+        Goal::ScaleUp { .. }
+            if plan
+                .steps()
+                .any(|step| matches!(step.effect, Effect::RunHelperPod(_))) =>
+        {
             !engine.is_rebuild_verified()
         }
         Goal::ScaleUp { .. } => !engine.addition.is_verified,
@@ -44,16 +50,26 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         return Ok(plan);
     }
     let Plan { goal, workload, .. } = plan;
-    let operation = format!("statefulset/{} in {}, {goal}", workload.name, workload.namespace);
-    Err(Refusal { operation, objections: vec![unverified_objection(engine)] })
+    let operation = format!(
+        "statefulset/{} in {}, {goal}",
+        workload.name, workload.namespace
+    );
+    Err(Refusal {
+        operation,
+        objections: vec![unverified_objection(engine)],
+    })
 }
 
 /// The reason against an operation that was never tested with an engine.
 pub fn unverified_objection(engine: &Engine) -> Objection {
-    let measured = format!("this operation was never tested on a real cluster of {}", engine.title);
-    Rule::Unverified
-        .permanent(measured)
-        .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified")
+    let measured = format!(
+        "this operation was never tested on a real cluster of {}",
+        engine.title
+    );
+    Rule::Unverified.permanent(measured).hint(
+        "review the plan with `--unverified --dry-run`, try it on a test cluster, then pass \
+         --unverified",
+    )
 }
 
 #[cfg(test)]
@@ -65,9 +81,16 @@ mod tests {
 
     fn plan(engine: &str, goal: &Value) -> Plan {
         let plan = json!({
-            "format": 1, "id": "one", "madeAt": "2026-11-21T09:30:15Z", "goal": goal,
-            "workload": {"namespace": "shop", "name": "db", "uid": "u"}, "engine": engine, "container": null,
-            "maxLagBytes": 0, "notes": [], "phases": [],
+            "format": 1,
+            "id": "one",
+            "madeAt": "2026-11-21T09:30:15Z",
+            "goal": goal,
+            "workload": {"namespace": "shop", "name": "db", "uid": "u"},
+            "engine": engine,
+            "container": null,
+            "maxLagBytes": 0,
+            "notes": [],
+            "phases": [],
         });
         serde_json::from_value(plan).expect("a plan")
     }
@@ -86,8 +109,16 @@ mod tests {
                 Ok(same) => assert!(engine.is_verified && same == plan, "{}", engine.name),
                 Err(refusal) => {
                     assert!(!engine.is_verified, "{}", engine.name);
-                    assert_eq!(refusal.operation, "statefulset/db in shop, scale-down 3 -> 2");
-                    assert!(refusal.objections[0].hint.as_ref().is_some_and(|hint| hint.contains("--unverified")));
+                    assert_eq!(
+                        refusal.operation,
+                        "statefulset/db in shop, scale-down 3 -> 2"
+                    );
+                    assert!(
+                        refusal.objections[0]
+                            .hint
+                            .as_ref()
+                            .is_some_and(|hint| hint.contains("--unverified"))
+                    );
                 }
             }
         }
@@ -97,7 +128,12 @@ mod tests {
     fn undo_never_needs_an_override() {
         for engine in ENGINES {
             let undo = plan(engine.name, &json!({"undo": {"of": "one"}}));
-            assert_eq!(require_verified_engine(undo.clone(), false), Ok(undo), "{}", engine.name);
+            assert_eq!(
+                require_verified_engine(undo.clone(), false),
+                Ok(undo),
+                "{}",
+                engine.name
+            );
         }
     }
 }

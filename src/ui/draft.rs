@@ -10,11 +10,16 @@ use crate::view::text;
 const SHOW_DELAY: Duration = Duration::from_millis(400);
 
 impl Ui {
-    /// Waits for `work`. If that takes longer and the draft fits the terminal, shows the draft until then.
+    /// Waits for `work`. If that takes longer and the draft fits the terminal, shows the draft
+    /// until then.
     ///
     /// # Errors
     /// When the terminal fails.
-    pub async fn show_draft_during<T>(&self, draft: &str, work: impl Future<Output = T>) -> io::Result<T> {
+    pub async fn show_draft_during<T>(
+        &self,
+        draft: &str,
+        work: impl Future<Output = T>,
+    ) -> io::Result<T> {
         let mut work = std::pin::pin!(work);
         tokio::select! {
             done = &mut work => return Ok(done),
@@ -35,8 +40,11 @@ impl Ui {
     /// The number of rows of a screen; `None` if it does not fit, or without a terminal.
     fn height(&self, screen: &str) -> Option<usize> {
         let (columns, rows) = self.size.now()?;
-        let wrapped =
-            |line: &str| text::width(&anstream::adapter::strip_str(line).to_string()).div_ceil(columns.max(1)).max(1);
+        let wrapped = |line: &str| {
+            text::width(&anstream::adapter::strip_str(line).to_string())
+                .div_ceil(columns.max(1))
+                .max(1)
+        };
         let height = screen.lines().map(wrapped).sum();
         // One row is for the cursor, one for the progress line.
         (height + 2 <= rows).then_some(height)

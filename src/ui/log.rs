@@ -1,6 +1,7 @@
 //! The debug log of `-v`: one line on standard error for each `tracing` event of this program.
 //!
-//! Events of other crates are dropped: those of the Kubernetes client have URLs of commands and whole responses, which may contain secrets.
+//! Events of other crates are dropped: those of the Kubernetes client have URLs of commands and
+//! whole responses, which may contain secrets.
 
 use std::fmt::{Debug, Write as _};
 
@@ -22,7 +23,8 @@ struct DebugLog(Ui);
 
 impl Subscriber for DebugLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && metadata.target().split("::").next() == Some(env!("CARGO_CRATE_NAME"))
+        metadata.is_event()
+            && metadata.target().split("::").next() == Some(env!("CARGO_CRATE_NAME"))
     }
 
     fn event(&self, event: &Event<'_>) {

@@ -1,7 +1,7 @@
 //! The terminal. No other module reads or writes it.
 //!
-//! Results go to standard output, messages to standard error. Each is checked on its own: one may be a terminal while
-//! the other is a file.
+//! Results go to standard output, messages to standard error. Each is checked on its own: one may
+//! be a terminal while the other is a file.
 
 mod colour;
 mod draft;
@@ -78,7 +78,11 @@ impl Ui {
         let out_colour = settings.colour.decide(AutoStream::choice(&out));
         let err_colour = settings.colour.decide(AutoStream::choice(&err));
         Self {
-            size: if out.is_terminal() { Size::of_terminal() } else { Size::None },
+            size: if out.is_terminal() {
+                Size::of_terminal()
+            } else {
+                Size::None
+            },
             err_is_terminal: err.is_terminal(),
             // Views decide about colours; redrawing moves the cursor even without them.
             out: Mutex::new(AutoStream::always(Box::new(out))),
@@ -98,11 +102,18 @@ impl Ui {
         screen: Screen,
         verbosity: Verbosity,
     ) -> Self {
-        let choice = if screen.colour { anstream::ColorChoice::AlwaysAnsi } else { anstream::ColorChoice::Never };
+        let choice = if screen.colour {
+            anstream::ColorChoice::AlwaysAnsi
+        } else {
+            anstream::ColorChoice::Never
+        };
         Self {
             out: Mutex::new(AutoStream::always_ansi(Box::new(out))),
             err: Mutex::new(AutoStream::new(Box::new(err), choice)),
-            size: screen.width.map_or(Size::None, |columns| Size::Fixed { columns, rows: size::DEFAULT_ROWS }),
+            size: screen.width.map_or(Size::None, |columns| Size::Fixed {
+                columns,
+                rows: size::DEFAULT_ROWS,
+            }),
             err_is_terminal: false,
             colour: screen.colour,
             unicode: screen.unicode,
@@ -125,14 +136,28 @@ impl Ui {
     /// Standard output as it is now: the terminal may have been resized.
     pub fn screen(&self) -> Screen {
         let (width, height) = self.size.now().unzip();
-        Screen { width, height, colour: self.colour, unicode: self.unicode }
+        Screen {
+            width,
+            height,
+            colour: self.colour,
+            unicode: self.unicode,
+        }
     }
 
     /// Standard error. Its stream removes colours where they are not supported.
     pub fn stderr_screen(&self) -> Screen {
-        let size = if self.err_is_terminal { Size::of_terminal() } else { Size::None };
+        let size = if self.err_is_terminal {
+            Size::of_terminal()
+        } else {
+            Size::None
+        };
         let (width, height) = self.size.now().or(size.now()).unzip();
-        Screen { width, height, colour: true, unicode: self.unicode }
+        Screen {
+            width,
+            height,
+            colour: true,
+            unicode: self.unicode,
+        }
     }
 
     /// Whether standard output is a terminal.
@@ -140,7 +165,8 @@ impl Ui {
         !matches!(self.size, Size::None)
     }
 
-    /// Whether standard input and output are both terminals. Otherwise a remote terminal would corrupt the data.
+    /// Whether standard input and output are both terminals. Otherwise a remote terminal would
+    /// corrupt the data.
     pub fn is_interactive(&self) -> bool {
         self.is_terminal() && io::stdin().is_terminal()
     }
@@ -148,7 +174,9 @@ impl Ui {
     /// Writes a result to standard output, unchanged.
     pub fn print(&self, result: &str) -> io::Result<Written> {
         let mut out = lock(&self.out);
-        tolerate_broken_pipe(self.without_progress(|| out.write_all(result.as_bytes()).and_then(|()| out.flush())))
+        tolerate_broken_pipe(
+            self.without_progress(|| out.write_all(result.as_bytes()).and_then(|()| out.flush())),
+        )
     }
 
     /// Writes one line to standard output; on a terminal, it is wrapped at spaces.
@@ -197,7 +225,11 @@ impl Ui {
     }
 
     fn without_progress<T>(&self, write: impl FnOnce() -> T) -> T {
-        if self.shows_progress() { self.progress_lines.suspend(write) } else { write() }
+        if self.shows_progress() {
+            self.progress_lines.suspend(write)
+        } else {
+            write()
+        }
     }
 
     /// Whether progress on standard error is visible to a person.
@@ -219,21 +251,28 @@ impl Ui {
         Redraw::new(self)
     }
 
-    /// Writes one paragraph. Messages quote other users and servers, so they have no line breaks of their own, and continuation lines are
-    /// indented: quoted text cannot pose as another message.
+    /// Writes one paragraph. Messages quote other users and servers, so they have no line breaks of
+    /// their own, and continuation lines are indented: quoted text cannot pose as another message.
     fn write_message(&self, prefix: &str, style: Style, message: &str) {
         let width = self.stderr_screen().width.unwrap_or(usize::MAX);
         let message = self.flags.add_to_text(&text::clean(message));
         let body = message.trim_start();
         let indent = message.len() - body.len();
         let hanging = indent + 2;
-        let lines = text::wrap(body, width.saturating_sub(prefix.len() + indent), width.saturating_sub(hanging));
+        let lines = text::wrap(
+            body,
+            width.saturating_sub(prefix.len() + indent),
+            width.saturating_sub(hanging),
+        );
         let line = |(at, line): (usize, &String)| match at {
             0 if prefix.is_empty() => format!("{style}{:indent$}{line}{style:#}\n", ""),
             0 => format!("{style}{prefix}{style:#}{line}\n"),
             _ => format!("{:hanging$}{line}\n", ""),
         };
-        let (text, mut err) = (lines.iter().enumerate().map(line).collect::<String>(), lock(&self.err));
+        let (text, mut err) = (
+            lines.iter().enumerate().map(line).collect::<String>(),
+            lock(&self.err),
+        );
         // An error of standard error cannot be reported anywhere.
         let _ = self.without_progress(|| err.write_all(text.as_bytes()).and_then(|()| err.flush()));
     }

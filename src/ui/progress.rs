@@ -20,7 +20,8 @@ const SHOW_DELAY: Duration = Duration::from_millis(250);
 /// Interval of the spinner.
 const TICK: Duration = Duration::from_millis(120);
 
-/// Columns that stay free for the `^C` that the terminal echoes. A line that wraps because of it could not be cleared.
+/// Columns that stay free for the `^C` that the terminal echoes. A line that wraps because of it
+/// could not be cleared.
 const MARGIN: u16 = 4;
 
 /// Standard error with a narrower width.
@@ -67,7 +68,9 @@ impl TermLike for Narrow {
 
 /// The place for all progress lines: databases that are changed at the same time have one each.
 pub(super) fn lines() -> MultiProgress {
-    MultiProgress::with_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(Term::buffered_stderr()))))
+    MultiProgress::with_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(
+        Term::buffered_stderr(),
+    ))))
 }
 
 /// A progress line that is shown until it is dropped.
@@ -96,12 +99,20 @@ impl Progress {
         bar.set_message(message.to_owned());
         let (cancel, cancelled) = mpsc::channel::<()>();
         let (line, lines) = (bar.clone(), lines.clone());
-        let timer = thread::Builder::new().name("progress".to_owned()).spawn(move || {
-            if cancelled.recv_timeout(SHOW_DELAY) == Err(RecvTimeoutError::Timeout) {
-                lines.add(line).enable_steady_tick(TICK);
-            }
-        });
-        Self { shown: Some(Shown { bar, cancel: Some(cancel), timer: timer.ok() }) }
+        let timer = thread::Builder::new()
+            .name("progress".to_owned())
+            .spawn(move || {
+                if cancelled.recv_timeout(SHOW_DELAY) == Err(RecvTimeoutError::Timeout) {
+                    lines.add(line).enable_steady_tick(TICK);
+                }
+            });
+        Self {
+            shown: Some(Shown {
+                bar,
+                cancel: Some(cancel),
+                timer: timer.ok(),
+            }),
+        }
     }
 
     /// Changes the message.
@@ -111,8 +122,17 @@ impl Progress {
 
     /// Changes the message, with a bar if the progress is known.
     pub fn set_with(&self, message: &str, progress: Option<Amount>) {
-        let Some(Shown { bar, .. }) = &self.shown else { return };
-        set_template(bar, if progress.is_some() { LINE_WITH_BAR } else { LINE });
+        let Some(Shown { bar, .. }) = &self.shown else {
+            return;
+        };
+        set_template(
+            bar,
+            if progress.is_some() {
+                LINE_WITH_BAR
+            } else {
+                LINE
+            },
+        );
         if let Some(Amount { done, total }) = progress {
             bar.set_length(total);
             bar.set_position(done);
@@ -129,10 +149,13 @@ fn set_template(bar: &ProgressBar, template: &str) {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        let Some(mut shown) = self.shown.take() else { return };
+        let Some(mut shown) = self.shown.take() else {
+            return;
+        };
         drop(shown.cancel.take());
         if let Some(timer) = shown.timer.take() {
-            // The thread ends immediately. Without waiting, it could draw after the line was cleared.
+            // The thread ends immediately. Without waiting, it could draw after the line was
+            // cleared.
             let _ = timer.join();
         }
         shown.bar.finish_and_clear();

@@ -27,9 +27,17 @@ impl Ui {
     /// # Errors
     /// When there is no terminal, or it fails.
     pub fn choose(&self, question: &str, items: &[String]) -> io::Result<Option<usize>> {
-        let items: Vec<_> = items.iter().map(|item| text::clean(item).into_owned()).collect();
-        let menu =
-            |line, terminal: &Term| Select::new().with_prompt(line).items(&items).default(0).interact_on_opt(terminal);
+        let items: Vec<_> = items
+            .iter()
+            .map(|item| text::clean(item).into_owned())
+            .collect();
+        let menu = |line, terminal: &Term| {
+            Select::new()
+                .with_prompt(line)
+                .items(&items)
+                .default(0)
+                .interact_on_opt(terminal)
+        };
         Ok(self.ask(question, menu)?.flatten())
     }
 
@@ -45,7 +53,8 @@ impl Ui {
         })
     }
 
-    /// Asks for confirmation. Only a whole line `y` or `yes` confirms: `dialoguer::Confirm` would take the y in "not yet".
+    /// Asks for confirmation. Only a whole line `y` or `yes` confirms: `dialoguer::Confirm` would
+    /// take the y in "not yet".
     ///
     /// # Errors
     /// When there is no terminal, or it fails.
@@ -59,14 +68,19 @@ impl Ui {
         self.err_is_terminal && io::stdin().is_terminal()
     }
 
-    /// Prints a question except for its last line, and passes that to `read`: dialoguer redraws a prompt by erasing one line.
+    /// Prints a question except for its last line, and passes that to `read`: dialoguer redraws a
+    /// prompt by erasing one line.
     fn ask<T>(
         &self,
         question: &str,
         read: impl FnOnce(String, &Term) -> dialoguer::Result<T>,
     ) -> io::Result<Option<T>> {
         discard_pending_input()?;
-        let width = self.stderr_screen().width.unwrap_or(usize::MAX).saturating_sub(ANSWER_COLUMNS);
+        let width = self
+            .stderr_screen()
+            .width
+            .unwrap_or(usize::MAX)
+            .saturating_sub(ANSWER_COLUMNS);
         let mut lines = text::wrap(&text::clean(question), width, width);
         let last = lines.pop().unwrap_or_default();
         for line in lines {
@@ -75,21 +89,29 @@ impl Ui {
         let guard = CursorGuard(Term::stderr());
         match read(last, &guard.0) {
             Ok(answer) => Ok(Some(answer)),
-            Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
+            Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => {
+                Ok(None)
+            }
             Err(dialoguer::Error::IO(error)) => Err(error),
         }
     }
 }
 
 fn read_line(prompt: String, terminal: &Term) -> dialoguer::Result<String> {
-    let line = Input::<String>::new().with_prompt(prompt).allow_empty(true).interact_text_on(terminal)?;
+    let line = Input::<String>::new()
+        .with_prompt(prompt)
+        .allow_empty(true)
+        .interact_text_on(terminal)?;
     Ok(line.trim().to_owned())
 }
 
 /// Input from before a question is no answer to it.
 #[cfg(unix)]
 fn discard_pending_input() -> io::Result<()> {
-    Ok(rustix::termios::tcflush(io::stdin(), rustix::termios::QueueSelector::IFlush)?)
+    Ok(rustix::termios::tcflush(
+        io::stdin(),
+        rustix::termios::QueueSelector::IFlush,
+    )?)
 }
 
 #[cfg(windows)]

@@ -1,7 +1,7 @@
 //! Shows one screen after another: in place on a terminal, else below each other.
 //!
-//! Uses neither the alternative screen nor a hidden cursor: however the program ends, the last screen stays visible and
-//! nothing has to be restored.
+//! Uses neither the alternative screen nor a hidden cursor: however the program ends, the last
+//! screen stays visible and nothing has to be restored.
 
 use std::fmt::Write as _;
 use std::io;
@@ -27,12 +27,18 @@ pub struct Redraw<'a> {
 
 impl<'a> Redraw<'a> {
     pub(super) fn new(ui: &'a Ui) -> Self {
-        Self { ui, began: false, cut: None }
+        Self {
+            ui,
+            began: false,
+            cut: None,
+        }
     }
 
     /// Shows a screen. Without a terminal, `stamp` separates it from the one before.
     pub fn draw(&mut self, screen: &str, stamp: &str) -> io::Result<Written> {
-        let Some((columns, rows)) = self.ui.size.now() else { return self.append(screen, stamp) };
+        let Some((columns, rows)) = self.ui.size.now() else {
+            return self.append(screen, stamp);
+        };
         let mut frame = String::with_capacity(screen.len() + 256);
         if !self.began {
             // Moves the previous contents into the terminal's history instead of overwriting them.
@@ -46,7 +52,11 @@ impl<'a> Redraw<'a> {
             _ = writeln!(frame, "{line}{CLEAR_TO_END_OF_LINE}");
         }
         if hidden > 0 {
-            _ = write!(frame, "... {} hidden: enlarge the window{CLEAR_TO_END_OF_LINE}", phrase::count(hidden, "line"));
+            _ = write!(
+                frame,
+                "... {} hidden: enlarge the window{CLEAR_TO_END_OF_LINE}",
+                phrase::count(hidden, "line")
+            );
         }
         frame.push_str(CLEAR_BELOW);
         frame.push_str(END_FRAME);
@@ -57,7 +67,8 @@ impl<'a> Redraw<'a> {
     fn append(&mut self, screen: &str, stamp: &str) -> io::Result<Written> {
         let gap = if self.began { "\n" } else { "" };
         self.began = true;
-        self.ui.print(&format!("{gap}--- {}\n{screen}", text::clean(stamp)))
+        self.ui
+            .print(&format!("{gap}--- {}\n{screen}", text::clean(stamp)))
     }
 }
 

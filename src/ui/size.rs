@@ -20,8 +20,13 @@ pub(super) enum Size {
 impl Size {
     /// The terminal of standard output; `COLUMNS` overrides its width.
     pub(super) fn of_terminal() -> Self {
-        let columns = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
-        Self::Terminal { term: Term::stdout(), columns: columns.filter(|columns| *columns > 0) }
+        let columns = std::env::var("COLUMNS")
+            .ok()
+            .and_then(|columns| columns.parse().ok());
+        Self::Terminal {
+            term: Term::stdout(),
+            columns: columns.filter(|columns| *columns > 0),
+        }
     }
 
     /// The current columns and rows.
@@ -47,9 +52,12 @@ pub(super) fn supports_unicode(variable: impl Fn(&str) -> Option<String>) -> boo
     if cfg!(windows) {
         return true;
     }
-    let set =
-        ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(|name| variable(name).filter(|value| !value.is_empty()));
+    let set = ["LC_ALL", "LC_CTYPE", "LANG"]
+        .into_iter()
+        .find_map(|name| variable(name).filter(|value| !value.is_empty()));
     let locale = set.unwrap_or_default().to_ascii_lowercase();
     // macOS often sets no locale, but its terminals support Unicode.
-    locale.contains("utf-8") || locale.contains("utf8") || (locale.is_empty() && cfg!(target_os = "macos"))
+    locale.contains("utf-8")
+        || locale.contains("utf8")
+        || (locale.is_empty() && cfg!(target_os = "macos"))
 }

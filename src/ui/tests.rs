@@ -37,8 +37,15 @@ impl Write for Closed {
 
 fn ui(width: Option<usize>, verbosity: Verbosity) -> (Ui, Buffer, Buffer) {
     let (out, err) = (Buffer::default(), Buffer::default());
-    let screen = Screen { width, ..Screen::PLAIN };
-    (Ui::into_buffers(out.clone(), err.clone(), screen, verbosity), out, err)
+    let screen = Screen {
+        width,
+        ..Screen::PLAIN
+    };
+    (
+        Ui::into_buffers(out.clone(), err.clone(), screen, verbosity),
+        out,
+        err,
+    )
 }
 
 #[test]
@@ -51,7 +58,10 @@ fn results_go_to_stdout_and_messages_to_stderr() {
     ui.hint("try again");
     ui.detail("GET /version");
     assert_eq!(out.text(), "db\n");
-    assert_eq!(err.text(), "reading\nwarning: no nodes\\u{1b}[2J\nerror: refused hint: forged\nhint: try again\n");
+    assert_eq!(
+        err.text(),
+        "reading\nwarning: no nodes\\u{1b}[2J\nerror: refused hint: forged\nhint: try again\n"
+    );
 }
 
 #[test]
@@ -71,7 +81,10 @@ fn results_and_hints_are_wrapped_at_spaces_outside_commands() {
     ui.hint("continue with `kubectl stateful resume db`");
     ui.status("  pending: remove the taint");
     assert_eq!(out.text(), "done; writes paused\nfor 0.5 s\n");
-    assert_eq!(err.text(), "hint: continue with\n  `kubectl stateful resume db`\n  pending: remove\n    the taint\n");
+    assert_eq!(
+        err.text(),
+        "hint: continue with\n  `kubectl stateful resume db`\n  pending: remove\n    the taint\n"
+    );
 }
 
 #[test]
@@ -99,7 +112,10 @@ fn on_a_terminal_a_screen_replaces_the_previous_one() {
     let _ = redraw.draw("two\n", "12:00:02").unwrap();
     drop(redraw);
     assert!(out.text().starts_with(&"\n".repeat(24)));
-    assert_eq!(&out.text()[first..], "\x1b[?2026h\x1b[Htwo\x1b[K\n\x1b[J\x1b[?2026l");
+    assert_eq!(
+        &out.text()[first..],
+        "\x1b[?2026h\x1b[Htwo\x1b[K\n\x1b[J\x1b[?2026l"
+    );
 }
 
 #[test]
@@ -108,7 +124,10 @@ fn a_screen_that_does_not_fit_is_cut_and_shown_completely_at_the_end() {
     let screen = "line\n".repeat(30);
     let mut redraw = ui.redraw();
     let _ = redraw.draw(&screen, "").unwrap();
-    assert!(out.text().contains("... 7 lines hidden: enlarge the window"));
+    assert!(
+        out.text()
+            .contains("... 7 lines hidden: enlarge the window")
+    );
     let first = out.text().len();
     drop(redraw);
     assert_eq!(&out.text()[first..], &format!("\x1b[H\x1b[J{screen}"));

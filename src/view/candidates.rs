@@ -16,17 +16,35 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
     };
     let mut columns = vec![
         column("CANDIDATE", 0, &|candidate| {
-            marked(candidate.row.pod.as_str(), chosen == Some(candidate.row.pod.as_str()))
+            marked(
+                candidate.row.pod.as_str(),
+                chosen == Some(candidate.row.pod.as_str()),
+            )
         }),
         column("LAG", 0, &lag),
         column("TIMELINE", 3, &|candidate| {
-            candidate.row.timeline.map_or_else(Cell::none, |line| Cell::new(line.to_string()))
+            candidate
+                .row
+                .timeline
+                .map_or_else(Cell::none, |line| Cell::new(line.to_string()))
         }),
-        column("SYNC", OPTIONAL_RANK, &|candidate| candidate.row.sync.map_or_else(Cell::none, sync)),
+        column("SYNC", OPTIONAL_RANK, &|candidate| {
+            candidate.row.sync.map_or_else(Cell::none, sync)
+        }),
         column("NODE", 2, &|candidate| {
-            candidate.row.node.as_ref().map_or_else(Cell::none, |node| Cell::new(node.as_str()))
+            candidate
+                .row
+                .node
+                .as_ref()
+                .map_or_else(Cell::none, |node| Cell::new(node.as_str()))
         }),
-        column("ZONE", OPTIONAL_RANK, &|candidate| candidate.row.zone.as_ref().map_or_else(Cell::none, Cell::new)),
+        column("ZONE", OPTIONAL_RANK, &|candidate| {
+            candidate
+                .row
+                .zone
+                .as_ref()
+                .map_or_else(Cell::none, Cell::new)
+        }),
         column("ELIGIBLE", 0, &eligibility),
     ];
     write(&mut columns, screen)
@@ -43,11 +61,20 @@ fn write(columns: &mut Vec<Column>, screen: &Screen) -> String {
 
 /// Writes the positions of a cluster without a majority, and marks the member from which it starts.
 pub fn positions(all: &[Position], chosen: Option<&PodName>, screen: &Screen) -> String {
-    let column =
-        |title, rank, cell: &dyn Fn(&Position) -> Cell| Column { title, rank, cells: all.iter().map(cell).collect() };
+    let column = |title, rank, cell: &dyn Fn(&Position) -> Cell| Column {
+        title,
+        rank,
+        cells: all.iter().map(cell).collect(),
+    };
     let mut columns = vec![
-        column("MEMBER", 0, &|one| marked(one.member.as_str(), chosen == Some(&one.member))),
-        column("NODE", 2, &|one| one.node.as_ref().map_or_else(Cell::none, |node| Cell::new(node.as_str()))),
+        column("MEMBER", 0, &|one| {
+            marked(one.member.as_str(), chosen == Some(&one.member))
+        }),
+        column("NODE", 2, &|one| {
+            one.node
+                .as_ref()
+                .map_or_else(Cell::none, |node| Cell::new(node.as_str()))
+        }),
         column("POSITION", 0, &|one| match &one.source {
             Source::Server(position) | Source::Volume(position) => Cell::new(position),
             Source::Unread => Cell::styled("to be read from its volume", DIM),
@@ -58,13 +85,25 @@ pub fn positions(all: &[Position], chosen: Option<&PodName>, screen: &Screen) ->
 }
 
 fn marked(pod: &str, is_chosen: bool) -> Cell {
-    if is_chosen { Cell::styled(format!("> {pod}"), HEADLINE) } else { Cell::styled(format!("  {pod}"), PLAIN) }
+    if is_chosen {
+        Cell::styled(format!("> {pod}"), HEADLINE)
+    } else {
+        Cell::styled(format!("  {pod}"), PLAIN)
+    }
 }
 
 fn lag(candidate: &Candidate) -> Cell {
-    let Some(lag) = &candidate.row.lag else { return Cell::unknown() };
-    let Known::Value(behind) = &lag.bytes else { return Cell::unknown() };
-    let delay = lag.delay_ms.value().map(|delay| format!(" {}", phrase::delay(*delay))).unwrap_or_default();
+    let Some(lag) = &candidate.row.lag else {
+        return Cell::unknown();
+    };
+    let Known::Value(behind) = &lag.bytes else {
+        return Cell::unknown();
+    };
+    let delay = lag
+        .delay_ms
+        .value()
+        .map(|delay| format!(" {}", phrase::delay(*delay)))
+        .unwrap_or_default();
     Cell::new(format!("{}{delay}", phrase::bytes(*behind)))
 }
 
@@ -81,7 +120,11 @@ fn eligibility(candidate: &Candidate) -> Cell {
     match candidate.objections.as_slice() {
         [] => Cell::styled("yes", GOOD),
         [first, rest @ ..] => {
-            let more = if rest.is_empty() { String::new() } else { format!(" (and {} more)", rest.len()) };
+            let more = if rest.is_empty() {
+                String::new()
+            } else {
+                format!(" (and {} more)", rest.len())
+            };
             Cell::styled(format!("no: {}{more}", measured(first)), BAD)
         }
     }

@@ -29,24 +29,44 @@ pub(super) struct Difference {
 
 impl Difference {
     fn new(kind: ChangeKind, description: impl Into<String>) -> Self {
-        Self { kind, description: description.into() }
+        Self {
+            kind,
+            description: description.into(),
+        }
     }
 }
 
-/// Lists the differences between two plans for the same StatefulSet: replicas first, then objects, steps and notes.
+/// Lists the differences between two plans for the same StatefulSet: replicas first, then objects,
+/// steps and notes.
 pub(super) fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
     let mut found = Vec::new();
     found.extend(diff_goal(&before.goal, &now.goal));
     if before.engine != now.engine {
-        found
-            .push(Difference::new(ChangeKind::Changed, format!("the engine is {}, not {}", now.engine, before.engine)));
+        found.push(Difference::new(
+            ChangeKind::Changed,
+            format!("the engine is {}, not {}", now.engine, before.engine),
+        ));
     }
     let replaced = replaced_objects(before, now);
-    found.extend(replaced.iter().map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))));
+    found.extend(
+        replaced
+            .iter()
+            .map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))),
+    );
     found.extend(diff_steps(before, now, replaced.is_empty()));
     found.extend(diff_notes(before, now));
-    let is_new = |one: &&Accepted| before.accepted.iter().all(|old| (old.rule, &old.about) != (one.rule, &one.about));
-    found.extend(now.accepted.iter().filter(is_new).map(|one| Difference::new(ChangeKind::New, one.to_string())));
+    let is_new = |one: &&Accepted| {
+        before
+            .accepted
+            .iter()
+            .all(|old| (old.rule, &old.about) != (one.rule, &one.about))
+    };
+    found.extend(
+        now.accepted
+            .iter()
+            .filter(is_new)
+            .map(|one| Difference::new(ChangeKind::New, one.to_string())),
+    );
     found
 }
 
@@ -56,18 +76,29 @@ fn diff_goal(before: &Goal, now: &Goal) -> Option<Difference> {
         | (Goal::ScaleUp { from: before, .. }, Goal::ScaleUp { from: now, .. })
             if before != now =>
         {
-            Some(Difference::new(ChangeKind::Changed, format!("replicas is {now}, not {before}")))
+            Some(Difference::new(
+                ChangeKind::Changed,
+                format!("replicas is {now}, not {before}"),
+            ))
         }
         (before, now) if before == now => None,
-        (_, now) => Some(Difference::new(ChangeKind::Changed, format!("the operation is {now}"))),
+        (_, now) => Some(Difference::new(
+            ChangeKind::Changed,
+            format!("the operation is {now}"),
+        )),
     }
 }
 
 /// Returns the objects that have the same name in both plans, and different uids.
 fn replaced_objects(before: &Plan, now: &Plan) -> Vec<String> {
     let (before, now) = (uids_by_name(before), uids_by_name(now));
-    let has_other_uid = |(name, uid): &(&String, &String)| now.get(*name).is_some_and(|other| other != *uid);
-    before.iter().filter(has_other_uid).map(|(name, _)| name.clone()).collect()
+    let has_other_uid =
+        |(name, uid): &(&String, &String)| now.get(*name).is_some_and(|other| other != *uid);
+    before
+        .iter()
+        .filter(has_other_uid)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// Collects all objects in the steps of a plan with their uids: `pod/db-2`.
@@ -110,13 +141,17 @@ fn resource(kind: &str) -> &str {
     }
 }
 
-/// Compares the steps that have the same effect. `report_uid_changes` includes steps that differ only in uids.
+/// Compares the steps that have the same effect. `report_uid_changes` includes steps that differ
+/// only in uids.
 fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Difference> {
     let same = |one: &Step, other: &Step| one.effect.to_string() == other.effect.to_string();
     let mut found = Vec::new();
     for old in before.steps() {
         match now.steps().find(|new| same(old, new)) {
-            None => found.push(Difference::new(ChangeKind::Gone, format!("step \"{}\"", old.effect))),
+            None => found.push(Difference::new(
+                ChangeKind::Gone,
+                format!("step \"{}\"", old.effect),
+            )),
             Some(new) if old != new => {
                 let changes = describe_step_changes(old, new);
                 if !changes.is_empty() {
@@ -125,27 +160,42 @@ fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Differ
                         format!("step \"{}\": {}", old.effect, changes.join(", ")),
                     ));
                 } else if report_uid_changes {
-                    let description = format!("step \"{}\" runs in another pod or changes another member", old.effect);
+                    let description = format!(
+                        "step \"{}\" runs in another pod or changes another member",
+                        old.effect
+                    );
                     found.push(Difference::new(ChangeKind::Changed, description));
                 }
             }
             Some(_) => {}
         }
     }
-    let new = now.steps().filter(|new| !before.steps().any(|old| same(old, new)));
-    found.extend(new.map(|step| Difference::new(ChangeKind::New, format!("step \"{}\"", step.effect))));
+    let new = now
+        .steps()
+        .filter(|new| !before.steps().any(|old| same(old, new)));
+    found.extend(
+        new.map(|step| Difference::new(ChangeKind::New, format!("step \"{}\"", step.effect))),
+    );
     found
 }
 
-/// Describes the differences between two steps with the same effect, as far as they are visible in a plan.
+/// Describes the differences between two steps with the same effect, as far as they are visible in
+/// a plan.
 fn describe_step_changes(old: &Step, new: &Step) -> Vec<String> {
     let mut changes = Vec::new();
-    for (verb, old, new) in
-        [("requires that", &old.requires, &new.requires), ("waits until", &old.ensures, &new.ensures)]
-    {
+    for (verb, old, new) in [
+        ("requires that", &old.requires, &new.requires),
+        ("waits until", &old.ensures, &new.ensures),
+    ] {
         let (old, new) = (descriptions(old), descriptions(new));
-        changes.extend(new.difference(&old).map(|check| format!("now {verb} {check}")));
-        changes.extend(old.difference(&new).map(|check| format!("no longer {verb} {check}")));
+        changes.extend(
+            new.difference(&old)
+                .map(|check| format!("now {verb} {check}")),
+        );
+        changes.extend(
+            old.difference(&new)
+                .map(|check| format!("no longer {verb} {check}")),
+        );
     }
     if old.timeout != new.timeout {
         let seconds = |step: &Step| step.timeout.duration().as_secs();
@@ -163,7 +213,9 @@ fn descriptions(checks: &[Check]) -> BTreeSet<String> {
 
 fn describe_undo(step: &Step) -> String {
     match &step.undo {
-        Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => reversal.effect.to_string(),
+        Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => {
+            reversal.effect.to_string()
+        }
         Undo::NotNeeded { why } | Undo::Impossible { why } => format!("none ({why})"),
     }
 }
@@ -171,9 +223,14 @@ fn describe_undo(step: &Step) -> String {
 fn diff_notes(before: &Plan, now: &Plan) -> Vec<Difference> {
     let missing = |kind, from: &Plan, other: &Plan| {
         let only = from.notes.iter().filter(|note| !other.notes.contains(note));
-        only.map(|note| Difference::new(kind, note.clone())).collect::<Vec<_>>()
+        only.map(|note| Difference::new(kind, note.clone()))
+            .collect::<Vec<_>>()
     };
-    [missing(ChangeKind::Gone, before, now), missing(ChangeKind::New, now, before)].concat()
+    [
+        missing(ChangeKind::Gone, before, now),
+        missing(ChangeKind::New, now, before),
+    ]
+    .concat()
 }
 
 #[cfg(test)]
@@ -191,8 +248,16 @@ mod tests {
             requires: vec![Check::Set(SetHas::Replicas(from))],
             effect: Effect::SetReplicas { from, to: from - 1 },
             applied_when: AppliedWhen::Idempotent,
-            ensures: vec![Check::Pod(ObjectRef { name: pod.to_owned(), uid: uid.into() }, PodIs::Deleted)],
-            undo: Undo::NotNeeded { why: "a test".to_owned() },
+            ensures: vec![Check::Pod(
+                ObjectRef {
+                    name: pod.to_owned(),
+                    uid: uid.into(),
+                },
+                PodIs::Deleted,
+            )],
+            undo: Undo::NotNeeded {
+                why: "a test".to_owned(),
+            },
             timeout: Timeout::seconds(60),
         }
     }
@@ -203,7 +268,11 @@ mod tests {
             id: RunId("one".to_owned()),
             made_at: Timestamp::UNIX_EPOCH,
             goal: Goal::ScaleDown { from, to: 2 },
-            workload: WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "u".into() },
+            workload: WorkloadRef {
+                namespace: "shop".into(),
+                name: "db".into(),
+                uid: "u".into(),
+            },
             others: Vec::new(),
             engine: "generic".to_owned(),
             container: None,
@@ -245,11 +314,19 @@ mod tests {
         let now = plan(4, vec![step(4, "db-3", "b"), step(3, "db-2", "a")], &notes);
         assert_eq!(
             describe_differences(&before, &now),
-            ["Changed: replicas is 4, not 3", "New: step \"scale from 4 to 3 replicas\"", "New: keeps pvc/data-db-3"]
+            [
+                "Changed: replicas is 4, not 3",
+                "New: step \"scale from 4 to 3 replicas\"",
+                "New: keeps pvc/data-db-3"
+            ]
         );
         assert_eq!(
             describe_differences(&now, &before),
-            ["Changed: replicas is 3, not 4", "Gone: step \"scale from 4 to 3 replicas\"", "Gone: keeps pvc/data-db-3"]
+            [
+                "Changed: replicas is 3, not 4",
+                "Gone: step \"scale from 4 to 3 replicas\"",
+                "Gone: keeps pvc/data-db-3"
+            ]
         );
     }
 
@@ -257,7 +334,10 @@ mod tests {
     fn a_replaced_pod_is_reported_once() {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let now = plan(3, vec![step(3, "db-2", "b")], &[]);
-        assert_eq!(describe_differences(&before, &now), ["Changed: pod/db-2 was replaced"]);
+        assert_eq!(
+            describe_differences(&before, &now),
+            ["Changed: pod/db-2 was replaced"]
+        );
     }
 
     #[test]

@@ -41,33 +41,76 @@ impl Outline {
     }
 
     fn members(&self) -> impl Iterator<Item = (&Database, &Departure)> {
-        self.databases.iter().flat_map(|database| database.members.iter().map(move |member| (database, member)))
+        self.databases.iter().flat_map(|database| {
+            database
+                .members
+                .iter()
+                .map(move |member| (database, member))
+        })
     }
 
     /// The members that cannot leave: "db-0 in shop".
     pub fn blocked(&self) -> Vec<String> {
-        let blocked = self.members().filter(|(_, member)| !member.objections.is_empty());
-        blocked.map(|(database, member)| format!("{} in {}", member.member, database.namespace)).collect()
+        let blocked = self
+            .members()
+            .filter(|(_, member)| !member.objections.is_empty());
+        blocked
+            .map(|(database, member)| format!("{} in {}", member.member, database.namespace))
+            .collect()
     }
 }
 
 /// Writes the table of the members, and why some cannot leave.
 pub fn members(outline: &Outline, screen: &Screen) -> String {
     let (mut out, node) = (String::new(), &outline.node);
-    let cluster = outline.cluster.as_ref().map(|cluster| format!(" ({cluster})")).unwrap_or_default();
-    let (members, databases) = (count(outline.members().count(), "member"), count(outline.databases.len(), "database"));
+    let cluster = outline
+        .cluster
+        .as_ref()
+        .map(|cluster| format!(" ({cluster})"))
+        .unwrap_or_default();
+    let (members, databases) = (
+        count(outline.members().count(), "member"),
+        count(outline.databases.len(), "database"),
+    );
     if outline.databases.is_empty() {
-        paragraph(&mut out, &format!("{node}{cluster} has no member of a StatefulSet"), HEADLINE, screen);
+        paragraph(
+            &mut out,
+            &format!("{node}{cluster} has no member of a StatefulSet"),
+            HEADLINE,
+            screen,
+        );
         return out;
     }
-    paragraph(&mut out, &format!("{node}{cluster} has {members} of {databases}"), HEADLINE, screen);
+    paragraph(
+        &mut out,
+        &format!("{node}{cluster} has {members} of {databases}"),
+        HEADLINE,
+        screen,
+    );
     out.push('\n');
     write_table(&mut out, outline, screen);
-    for (database, Departure { member, objections, .. }) in outline.members() {
+    for (
+        database,
+        Departure {
+            member, objections, ..
+        },
+    ) in outline.members()
+    {
         if !objections.is_empty() {
             out.push('\n');
-            paragraph(&mut out, &format!("{member} in {} cannot leave {node}:", database.namespace), WARNING, screen);
-            out += &refusal::refusal(&Refusal { operation: String::new(), objections: objections.clone() }, screen);
+            paragraph(
+                &mut out,
+                &format!("{member} in {} cannot leave {node}:", database.namespace),
+                WARNING,
+                screen,
+            );
+            out += &refusal::refusal(
+                &Refusal {
+                    operation: String::new(),
+                    objections: objections.clone(),
+                },
+                screen,
+            );
         }
     }
     out
@@ -77,7 +120,11 @@ pub fn members(outline: &Outline, screen: &Screen) -> String {
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     let mut out = members(outline, screen);
     if detail != Detail::Effect {
-        out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+        out.extend(
+            outline
+                .plans()
+                .map(|one| format!("\n{}", plan::plan(one, detail, screen))),
+        );
     }
     let notes = notes(outline);
     if !notes.is_empty() {
@@ -91,29 +138,52 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
 
 fn notes(outline: &Outline) -> Vec<String> {
     let node = &outline.node;
-    let leaving = || outline.members().map(|(_, member)| member).filter(|member| member.objections.is_empty());
+    let leaving = || {
+        outline
+            .members()
+            .map(|(_, member)| member)
+            .filter(|member| member.objections.is_empty())
+    };
     let has = |way| leaving().any(|member| member.way == way);
-    let exchanges = leaving().flat_map(|member| &member.switchover).any(|switchover| switchover.is_exchange);
+    let exchanges = leaving()
+        .flat_map(|member| &member.switchover)
+        .any(|switchover| switchover.is_exchange);
     let ways = [
         exchanges.then(|| {
-            format!("In an exchange, the primary restarts on the volumes of that replica, which gets those on {node}.")
+            format!(
+                "In an exchange, the primary restarts on the volumes of that replica, which gets \
+                 those on {node}."
+            )
         }),
         has(Way::Stop).then(|| {
             format!(
-                "Members that stop are down until {node} is uncordoned; their volumes stay. If it will not come back, use \
-                 --for-good: that moves their data."
+                "Members that stop are down until {node} is uncordoned; their volumes stay. If it \
+                 will not come back, use --for-good: that moves their data."
             )
         }),
         has(Way::Migrate).then(|| {
-            format!("Local volumes are copied while their members run, one at a time; the old ones stay on {node}.")
+            format!(
+                "Local volumes are copied while their members run, one at a time; the old ones \
+                 stay on {node}."
+            )
         }),
     ];
-    let migrations = outline.plans().filter(|plan| matches!(plan.goal, Goal::Migrate { .. }));
+    let migrations = outline
+        .plans()
+        .filter(|plan| matches!(plan.goal, Goal::Migrate { .. }));
     let destinations = migrations.map(|plan| plan.goal.to_string());
-    let accepted = leaving().flat_map(|member| &member.accepted).chain(outline.plans().flat_map(|plan| &plan.accepted));
+    let accepted = leaving()
+        .flat_map(|member| &member.accepted)
+        .chain(outline.plans().flat_map(|plan| &plan.accepted));
     // If a node is down, all notes of a migration matter before it starts.
-    let risks = outline.plans().filter(|plan| !plan.confirmations.is_empty()).flat_map(|plan| plan.notes.clone());
-    let unverified = outline.plans().filter(|plan| plan.unverified).map(|plan| format!("UNVERIFIED: {}", plan.goal));
+    let risks = outline
+        .plans()
+        .filter(|plan| !plan.confirmations.is_empty())
+        .flat_map(|plan| plan.notes.clone());
+    let unverified = outline
+        .plans()
+        .filter(|plan| plan.unverified)
+        .map(|plan| format!("UNVERIFIED: {}", plan.goal));
     ways.into_iter()
         .flatten()
         .chain(destinations)
@@ -128,12 +198,19 @@ fn write_table(out: &mut String, outline: &Outline, screen: &Screen) {
     let column = |title, rank, cell: &dyn Fn(&Database, &Departure) -> Cell| Column {
         title,
         rank,
-        cells: outline.members().map(|(database, member)| cell(database, member)).collect(),
+        cells: outline
+            .members()
+            .map(|(database, member)| cell(database, member))
+            .collect(),
     };
     let mut columns = vec![
-        column("NAMESPACE", 0, &|database, _| Cell::new(database.namespace.as_str())),
+        column("NAMESPACE", 0, &|database, _| {
+            Cell::new(database.namespace.as_str())
+        }),
         column("MEMBER", 0, &|_, member| Cell::new(member.member.as_str())),
-        column("ROLE", 1, &|_, member| member.role.as_ref().map_or_else(Cell::unknown, Cell::new)),
+        column("ROLE", 1, &|_, member| {
+            member.role.as_ref().map_or_else(Cell::unknown, Cell::new)
+        }),
         column("ACTION", 0, &|_, member| action(member)),
         column("CLIENTS", 0, &|_, member| clients(member)),
     ];
@@ -151,8 +228,14 @@ fn action(departure: &Departure) -> Cell {
     };
     Cell::new(match &departure.switchover {
         None => way.to_owned(),
-        Some(Switchover { to, is_exchange: false }) => format!("switch over to {to}, {way}"),
-        Some(Switchover { to, is_exchange: true }) => format!("exchange, then {way} {to}"),
+        Some(Switchover {
+            to,
+            is_exchange: false,
+        }) => format!("switch over to {to}, {way}"),
+        Some(Switchover {
+            to,
+            is_exchange: true,
+        }) => format!("exchange, then {way} {to}"),
     })
 }
 
@@ -172,9 +255,18 @@ fn clients(departure: &Departure) -> Cell {
 /// Writes the commands that follow a drain. `scope` has the flags that select its namespaces.
 pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
     let node = &outline.node;
-    let others = ("other pods", kubectl("drain {} --ignore-daemonsets", &[node]));
-    let wait = format!("{} && kubectl stateful status {scope} --wait", kubectl("uncordon {}", &[node]));
-    let lines = [Some(others), (!outline.for_good).then_some(("afterwards", wait))];
+    let others = (
+        "other pods",
+        kubectl("drain {} --ignore-daemonsets", &[node]),
+    );
+    let wait = format!(
+        "{} && kubectl stateful status {scope} --wait",
+        kubectl("uncordon {}", &[node])
+    );
+    let lines = [
+        Some(others),
+        (!outline.for_good).then_some(("afterwards", wait)),
+    ];
     let mut out = String::new();
     for (label, line) in lines.into_iter().flatten() {
         labelled_command(&mut out, label, &line, screen);
@@ -183,5 +275,12 @@ pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
 }
 
 fn paragraph(out: &mut String, body: &str, body_style: anstyle::Style, screen: &Screen) {
-    Paragraph { prefix: "", prefix_style: PLAIN, body, body_style, indent: 0 }.write(out, screen);
+    Paragraph {
+        prefix: "",
+        prefix_style: PLAIN,
+        body,
+        body_style,
+        indent: 0,
+    }
+    .write(out, screen);
 }

@@ -3,16 +3,33 @@
 use crate::phrase;
 use crate::plan::{Event, Goal, Plan, When};
 
-/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s (timeout 6m): pod/db-2 is terminating`. Only steps that were shown are `numbered`.
+/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s (timeout 6m): pod/db-2 is
+/// terminating`. Only steps that were shown are `numbered`.
 pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     let step = |at: usize| {
-        let effect = plan.step(at).map(|step| step.effect.to_string()).unwrap_or_default();
-        if numbered { format!("{}/{} {effect}", at + 1, plan.step_count()) } else { effect }
+        let effect = plan
+            .step(at)
+            .map(|step| step.effect.to_string())
+            .unwrap_or_default();
+        if numbered {
+            format!("{}/{} {effect}", at + 1, plan.step_count())
+        } else {
+            effect
+        }
     };
     match event {
         Event::Started { step: at } => step(*at),
-        Event::Waiting { step: at, why, since, timeout, progress: _ } => {
-            let (since, timeout) = (phrase::duration(since.as_secs()), phrase::duration(timeout.as_secs()));
+        Event::Waiting {
+            step: at,
+            why,
+            since,
+            timeout,
+            progress: _,
+        } => {
+            let (since, timeout) = (
+                phrase::duration(since.as_secs()),
+                phrase::duration(timeout.as_secs()),
+            );
             format!("{}, {since} (timeout {timeout}): {why}", step(*at))
         }
         Event::Done { step: at, took } => {
@@ -23,15 +40,28 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     }
 }
 
-/// The message after the step of a failover with which writes resume. The remaining steps can take much longer.
+/// The message after the step of a failover with which writes resume. The remaining steps can take
+/// much longer.
 pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Option<String> {
-    let (Goal::Promote { from: Some(from), to, failover: true }
-    | Goal::Exchange { primary: from, candidate: to, failover: true }) = &plan.goal
+    let (Goal::Promote {
+        from: Some(from),
+        to,
+        failover: true,
+    }
+    | Goal::Exchange {
+        primary: from,
+        candidate: to,
+        failover: true,
+    }) = &plan.goal
     else {
         return None;
     };
-    let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
-    let outage = outage.map(|outage| format!(", {outage} after {from} was reported down")).unwrap_or_default();
+    let outage = plan
+        .failed_at
+        .map(|at| phrase::duration(now.duration_since(at).as_secs()));
+    let outage = outage
+        .map(|outage| format!(", {outage} after {from} was reported down"))
+        .unwrap_or_default();
     let result = if let Goal::Exchange { .. } = plan.goal {
         format!("{from} has the data of {to}")
     } else {
@@ -45,7 +75,14 @@ pub(super) fn restoring_step(plan: &Plan) -> Option<usize> {
     if let Goal::Exchange { failover: true, .. } = plan.goal {
         return Some(*plan.downtime()?.end());
     }
-    let Goal::Promote { from: Some(_), failover: true, .. } = plan.goal else { return None };
+    let Goal::Promote {
+        from: Some(_),
+        failover: true,
+        ..
+    } = plan.goal
+    else {
+        return None;
+    };
     let promotion = plan.point_of_no_return()?;
     let routing = plan
         .steps()

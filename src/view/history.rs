@@ -23,7 +23,11 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     let column = |title, rank, cell: &dyn Fn(&str, &Result<Run, Unreadable>) -> Cell| Column {
         title,
         rank,
-        cells: lines.iter().rev().map(|line| cell(&line.id, &line.run)).collect(),
+        cells: lines
+            .iter()
+            .rev()
+            .map(|line| cell(&line.id, &line.run))
+            .collect(),
     };
     let run_cell = |run: &Result<Run, Unreadable>, describe: &dyn Fn(&Run) -> String| match run {
         Ok(run) => Cell::new(describe(run)),
@@ -32,19 +36,34 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     let max_width = layout.available_width(screen);
     // A reason does not fit into the table on a terminal.
     let outcome_cell = |run: &Result<Run, Unreadable>| match outcome(run) {
-        (outcome, style, Some(why)) if max_width.is_none() => Cell::styled(format!("{outcome}: {why}"), style),
+        (outcome, style, Some(why)) if max_width.is_none() => {
+            Cell::styled(format!("{outcome}: {why}"), style)
+        }
         (outcome, style, _) => Cell::styled(outcome, style),
     };
     let mut columns = vec![
         column("RUN", 0, &|id, _| Cell::new(id)),
-        column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
-        column("STEPS", 3, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.step_count()))),
+        column("OPERATION", 0, &|_, run| {
+            run_cell(run, &|run| operation(&run.plan.goal))
+        }),
+        column("STEPS", 3, &|_, run| {
+            run_cell(run, &|run| {
+                format!("{}/{}", run.steps_done(), run.plan.step_count())
+            })
+        }),
         column("BY", 0, &|_, run| run_cell(run, &|run| started_by(run))),
         column("OUTCOME", 0, &|_, run| outcome_cell(run)),
     ];
     if lines.iter().any(|line| line.local) {
         let word = |line: &Line| Cell::new(if line.local { "local" } else { "cluster" });
-        columns.insert(1, Column { title: "JOURNAL", rank: 0, cells: lines.iter().rev().map(word).collect() });
+        columns.insert(
+            1,
+            Column {
+                title: "JOURNAL",
+                rank: 0,
+                cells: lines.iter().rev().map(word).collect(),
+            },
+        );
     }
     for column in columns.iter_mut().filter(|column| column.title == "BY") {
         column.cut_middle(max_width.map_or(usize::MAX, |width| width / 4), screen);
@@ -55,8 +74,14 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     for line in lines.iter().rev().filter(|_| max_width.is_some()) {
         if let (_, _, Some(why)) = outcome(&line.run) {
             let prefix = format!("{}: ", super::text::clean(&line.id));
-            Paragraph { prefix: &prefix, prefix_style: DIM, body: &why, body_style: PLAIN, indent: 2 }
-                .write(&mut out, screen);
+            Paragraph {
+                prefix: &prefix,
+                prefix_style: DIM,
+                body: &why,
+                body_style: PLAIN,
+                indent: 2,
+            }
+            .write(&mut out, screen);
         }
     }
     out
@@ -87,7 +112,10 @@ fn operation(goal: &Goal) -> String {
 
 /// The user who started a run, without the process ID, which matters only while it runs.
 pub(super) fn started_by(run: &Run) -> String {
-    let author = run.opened().map(|entry| entry.author.as_str()).unwrap_or_default();
+    let author = run
+        .opened()
+        .map(|entry| entry.author.as_str())
+        .unwrap_or_default();
     author.split(" pid ").next().unwrap_or_default().to_owned()
 }
 
@@ -105,6 +133,10 @@ fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
         RunStatus::Undone { .. } => ("undone".to_owned(), PLAIN, None),
         RunStatus::Abandoned => ("abandoned".to_owned(), WARNING, None),
         RunStatus::Open => ("running or interrupted".to_owned(), WARNING, None),
-        RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.clone())),
+        RunStatus::Stopped { step, why } => (
+            format!("stopped at step {}", step + 1),
+            BAD,
+            Some(why.clone()),
+        ),
     }
 }

@@ -38,11 +38,20 @@ impl<'a> StatusList<'a> {
     fn new(reports: &'a [Report], taken_at: Timestamp) -> Self {
         let of_database = |sets: &'a [Report]| {
             let problem = Report::of_database(sets).doubt();
-            sets.iter().map(move |report| Item { healthy: problem.is_none(), problem: problem.clone(), report })
+            sets.iter().map(move |report| Item {
+                healthy: problem.is_none(),
+                problem: problem.clone(),
+                report,
+            })
         };
         let items = Report::by_database(reports).flat_map(of_database).collect();
         let taken_at = taken_at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-        Self { api_version: API_VERSION, kind: "StatusList", taken_at, items }
+        Self {
+            api_version: API_VERSION,
+            kind: "StatusList",
+            taken_at,
+            items,
+        }
     }
 }
 
@@ -67,7 +76,8 @@ pub fn document(value: &impl Serialize) -> Result<String, Error> {
     Ok(escaped(&serde_json::to_string_pretty(value)?) + "\n")
 }
 
-/// Escapes the characters that JSON allows in strings, but that could control a terminal or hide in it.
+/// Escapes the characters that JSON allows in strings, but that could control a terminal or hide in
+/// it.
 pub fn escaped(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for letter in json.chars() {
@@ -97,13 +107,24 @@ pub fn yaml_document(value: &impl Serialize) -> Result<String, Error> {
     // Converted to JSON values first, because YAML would write enums as tags.
     let yaml = serde_saphyr::to_string(&serde_json::to_value(value)?)?;
     // Unquoted YAML strings have no escapes. JSON is valid YAML and can escape everything.
-    if yaml.contains(needs_escape) { document(value) } else { Ok(yaml) }
+    if yaml.contains(needs_escape) {
+        document(value)
+    } else {
+        Ok(yaml)
+    }
 }
 
 /// Writes the names as `kubectl get -o name` does, without namespaces.
 pub fn names(reports: &[Report]) -> String {
-    let lines: Vec<_> =
-        reports.iter().map(|report| format!("statefulset.apps/{}\n", text::clean(report.head.name.as_str()))).collect();
+    let lines: Vec<_> = reports
+        .iter()
+        .map(|report| {
+            format!(
+                "statefulset.apps/{}\n",
+                text::clean(report.head.name.as_str())
+            )
+        })
+        .collect();
     lines.concat()
 }
 
@@ -114,13 +135,21 @@ mod tests {
     use super::*;
 
     fn assert_published<T: schemars::JsonSchema>(name: &str) {
-        let schema = SchemaSettings::draft2020_12().for_serialize().into_generator().into_root_schema_for::<T>();
-        let (path, schema) =
-            (format!("{}/docs/{name}.schema.json", env!("CARGO_MANIFEST_DIR")), document(&schema).unwrap());
+        let schema = SchemaSettings::draft2020_12()
+            .for_serialize()
+            .into_generator()
+            .into_root_schema_for::<T>();
+        let (path, schema) = (
+            format!("{}/docs/{name}.schema.json", env!("CARGO_MANIFEST_DIR")),
+            document(&schema).unwrap(),
+        );
         if std::env::var_os("UPDATE_SCHEMA").is_some() {
             std::fs::write(&path, &schema).unwrap();
         }
-        assert!(std::fs::read_to_string(path).unwrap() == schema, "{name}: run this test with UPDATE_SCHEMA=1");
+        assert!(
+            std::fs::read_to_string(path).unwrap() == schema,
+            "{name}: run this test with UPDATE_SCHEMA=1"
+        );
     }
 
     #[test]

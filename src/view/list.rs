@@ -89,10 +89,19 @@ impl Line {
 
     /// The severity of the worst finding.
     fn worst(&self) -> Option<Severity> {
-        let Findings { critical, warnings, notes, .. } = self.findings;
-        [(critical, Severity::Critical), (warnings, Severity::Warning), (notes, Severity::Note)]
-            .into_iter()
-            .find_map(|(count, severity)| (count > 0).then_some(severity))
+        let Findings {
+            critical,
+            warnings,
+            notes,
+            ..
+        } = self.findings;
+        [
+            (critical, Severity::Critical),
+            (warnings, Severity::Warning),
+            (notes, Severity::Note),
+        ]
+        .into_iter()
+        .find_map(|(count, severity)| (count > 0).then_some(severity))
     }
 }
 
@@ -100,9 +109,14 @@ fn primary(report: &Report) -> Primary {
     if is_peer_cluster(&report.rows) {
         return Primary::NotApplicable;
     }
-    let Some(primaries) = report.head.primaries.value() else { return Primary::Unknown };
+    let Some(primaries) = report.head.primaries.value() else {
+        return Primary::Unknown;
+    };
     let names: Vec<&str> = primaries.iter().map(PodName::as_str).collect();
-    let leader = report.rows.iter().find(|row| row.role == Known::Value(Role::StandbyLeader));
+    let leader = report
+        .rows
+        .iter()
+        .find(|row| row.role == Known::Value(Role::StandbyLeader));
     match (names.is_empty(), leader) {
         (false, _) => Primary::Named(names.join(",")),
         (true, Some(leader)) => Primary::Named(leader.pod.to_string()),
@@ -115,7 +129,10 @@ fn worst_lag(rows: &[Row]) -> WorstLag {
     let lags: Vec<_> = rows.iter().filter_map(|row| row.lag.as_ref()).collect();
     let some_unknown = lags.iter().any(|lag| lag.bytes.value().is_none());
     match lags.iter().filter_map(|lag| lag.bytes.value()).max() {
-        Some(bytes) => WorstLag::Bytes { bytes: *bytes, some_unknown },
+        Some(bytes) => WorstLag::Bytes {
+            bytes: *bytes,
+            some_unknown,
+        },
         None if some_unknown => WorstLag::Unknown,
         None => WorstLag::NotApplicable,
     }
@@ -124,14 +141,25 @@ fn worst_lag(rows: &[Row]) -> WorstLag {
 fn safe_count(rows: &[Row]) -> Option<SafeCount> {
     let in_range = || rows.iter().filter(|row| row.wanted);
     let safe = in_range().filter(|row| row.safe == Safe::Yes).count();
-    let unknown = in_range().filter(|row| matches!(row.safe, Safe::Unknown(_))).count();
-    (!rows.is_empty()).then(|| SafeCount { safe, unknown, rows: in_range().count() })
+    let unknown = in_range()
+        .filter(|row| matches!(row.safe, Safe::Unknown(_)))
+        .count();
+    (!rows.is_empty()).then(|| SafeCount {
+        safe,
+        unknown,
+        rows: in_range().count(),
+    })
 }
 
 fn findings(report: &Report) -> Findings {
     // The StatefulSet is named in the same line.
     let named = report.head.database_subject();
-    let count = |severity| report.causes().filter(|finding| finding.severity == severity).count();
+    let count = |severity| {
+        report
+            .causes()
+            .filter(|finding| finding.severity == severity)
+            .count()
+    };
     Findings {
         critical: count(Severity::Critical),
         warnings: count(Severity::Warning),
@@ -144,7 +172,8 @@ fn findings(report: &Report) -> Findings {
     }
 }
 
-/// Writes the lines and, on a terminal, a summary. Findings that do not fit into the table follow it.
+/// Writes the lines and, on a terminal, a summary. Findings that do not fit into the table follow
+/// it.
 pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &Screen) -> String {
     let mut columns = columns(lines, namespaces);
     if !layout.no_headers {
@@ -179,7 +208,10 @@ const MIN_NAME_WIDTH: usize = 12;
 
 /// Writes the worst finding of each database, the critical ones first.
 fn write_worst_findings(out: &mut String, lines: &[Line], namespaces: Namespaces, screen: &Screen) {
-    let mut found: Vec<_> = lines.iter().filter_map(|line| Some((line, line.findings.worst.as_ref()?))).collect();
+    let mut found: Vec<_> = lines
+        .iter()
+        .filter_map(|line| Some((line, line.findings.worst.as_ref()?)))
+        .collect();
     found.sort_by_key(|(line, _)| (line.findings.critical == 0, line.findings.warnings == 0));
     if !found.is_empty() {
         out.push('\n');
@@ -189,11 +221,20 @@ fn write_worst_findings(out: &mut String, lines: &[Line], namespaces: Namespaces
             Namespaces::Shown => format!("{} in {}: {message}", line.name, line.namespace),
             Namespaces::Hidden => format!("{}: {message}", line.name),
         };
-        Paragraph { prefix: "", prefix_style: PLAIN, body, body_style: line.findings.style(), indent: 2 }
-            .write(out, screen);
+        Paragraph {
+            prefix: "",
+            prefix_style: PLAIN,
+            body,
+            body_style: line.findings.style(),
+            indent: 2,
+        }
+        .write(out, screen);
     }
     if found.len() > MAX_FINDINGS {
-        let more = format!("and {} more; -o wide shows all\n", found.len() - MAX_FINDINGS);
+        let more = format!(
+            "and {} more; -o wide shows all\n",
+            found.len() - MAX_FINDINGS
+        );
         out.push_str(&more);
     }
 }
@@ -203,7 +244,10 @@ fn shorten_names(columns: &mut [Column], max_width: usize, screen: &Screen) {
     for title in ["NAMESPACE", "NAME"] {
         let excess = table::excess(columns, max_width);
         if let Some(column) = columns.iter_mut().find(|column| column.title == title) {
-            column.cut_middle(column.width().saturating_sub(excess).max(MIN_NAME_WIDTH), screen);
+            column.cut_middle(
+                column.width().saturating_sub(excess).max(MIN_NAME_WIDTH),
+                screen,
+            );
         }
     }
 }
@@ -213,18 +257,30 @@ fn findings_column(lines: &[Line], text: fn(&Findings) -> String) -> Column {
         Some(_) => Cell::styled(text(&line.findings), line.findings.style()),
         None => Cell::none(),
     };
-    Column { title: "FINDINGS", rank: 0, cells: lines.iter().map(cell).collect() }
+    Column {
+        title: "FINDINGS",
+        rank: 0,
+        cells: lines.iter().map(cell).collect(),
+    }
 }
 
 fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
-    let column = |title, rank, cell: fn(&Line) -> Cell| Column { title, rank, cells: lines.iter().map(cell).collect() };
+    let column = |title, rank, cell: fn(&Line) -> Cell| Column {
+        title,
+        rank,
+        cells: lines.iter().map(cell).collect(),
+    };
     let mut columns = Vec::new();
     if namespaces == Namespaces::Shown {
-        columns.push(column("NAMESPACE", 0, |line| Cell::new(line.namespace.as_str())));
+        columns.push(column("NAMESPACE", 0, |line| {
+            Cell::new(line.namespace.as_str())
+        }));
     }
     columns.extend([
         column("NAME", 0, |line| Cell::new(line.name.as_str())),
-        column("READY", 0, |line| Cell::styled(&line.ready, if line.is_ready { PLAIN } else { BAD })),
+        column("READY", 0, |line| {
+            Cell::styled(&line.ready, if line.is_ready { PLAIN } else { BAD })
+        }),
         column("PRIMARY", 2, |line| match &line.primary {
             Primary::Unknown | Primary::NotApplicable => Cell::none(),
             Primary::Missing => Cell::styled("NONE", BAD),
@@ -232,13 +288,22 @@ fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
         }),
         column("LAG", 3, |line| match line.lag {
             WorstLag::NotApplicable => Cell::none(),
-            WorstLag::Bytes { bytes, some_unknown: false } => Cell::new(phrase::bytes(bytes)),
-            WorstLag::Bytes { bytes, some_unknown: true } => Cell::new(format!("{} ?", phrase::bytes(bytes))),
+            WorstLag::Bytes {
+                bytes,
+                some_unknown: false,
+            } => Cell::new(phrase::bytes(bytes)),
+            WorstLag::Bytes {
+                bytes,
+                some_unknown: true,
+            } => Cell::new(format!("{} ?", phrase::bytes(bytes))),
             WorstLag::Unknown => Cell::unknown(),
         }),
         column("PVCS", 4, |line| match line.claims {
             None => Cell::none(),
-            Some((bound, all)) => Cell::styled(format!("{bound}/{all}"), if bound < all { BAD } else { PLAIN }),
+            Some((bound, all)) => Cell::styled(
+                format!("{bound}/{all}"),
+                if bound < all { BAD } else { PLAIN },
+            ),
         }),
         column("ORPHANED", 5, |line| match line.orphaned {
             0 => Cell::none(),
@@ -252,7 +317,9 @@ fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
 fn safe_cell(line: &Line) -> Cell {
     match line.safe {
         None => Cell::none(),
-        Some(SafeCount { safe: 0, unknown, .. }) if unknown > 0 => Cell::unknown(),
+        Some(SafeCount {
+            safe: 0, unknown, ..
+        }) if unknown > 0 => Cell::unknown(),
         Some(SafeCount { safe: 0, .. }) => Cell::styled("none", WARNING),
         Some(SafeCount { safe, rows, .. }) if safe == rows => Cell::styled("any", GOOD),
         Some(SafeCount { safe, rows, .. }) => Cell::new(format!("{safe}/{rows}")),
@@ -261,8 +328,15 @@ fn safe_cell(line: &Line) -> Cell {
 
 impl Findings {
     fn count(&self) -> String {
-        let kinds = [(self.critical, "critical"), (self.warnings, "warning"), (self.notes, "note")];
-        let (count, noun) = kinds.into_iter().find(|(count, _)| *count > 0).unwrap_or((0, ""));
+        let kinds = [
+            (self.critical, "critical"),
+            (self.warnings, "warning"),
+            (self.notes, "note"),
+        ];
+        let (count, noun) = kinds
+            .into_iter()
+            .find(|(count, _)| *count > 0)
+            .unwrap_or((0, ""));
         match noun {
             "critical" => format!("{count} critical"),
             noun => phrase::count(count, noun),
@@ -270,7 +344,10 @@ impl Findings {
     }
 
     fn count_and_worst(&self) -> String {
-        self.worst.as_ref().map_or_else(|| self.count(), |worst| format!("{}: {worst}", self.count()))
+        self.worst.as_ref().map_or_else(
+            || self.count(),
+            |worst| format!("{}: {worst}", self.count()),
+        )
     }
 
     fn style(&self) -> anstyle::Style {
@@ -283,7 +360,12 @@ impl Findings {
 }
 
 fn total(lines: &[Line]) -> String {
-    let with = |severity| lines.iter().filter(|line| line.worst() == Some(severity)).count();
+    let with = |severity| {
+        lines
+            .iter()
+            .filter(|line| line.worst() == Some(severity))
+            .count()
+    };
     let mut total = phrase::count(lines.len(), "StatefulSet");
     let (critical, warned) = (with(Severity::Critical), with(Severity::Warning));
     match (critical, warned) {

@@ -1,4 +1,5 @@
-//! Turns reports and plans into text. No I/O: the result depends only on the values and the [`Screen`].
+//! Turns reports and plans into text. No I/O: the result depends only on the values and the
+//! [`Screen`].
 //!
 //! ```text
 //! Report -> status  one StatefulSet: headline, head lines, table, notes, findings
@@ -6,8 +7,8 @@
 //!        -> json    everything, for scripts
 //! ```
 //!
-//! Strings from a cluster must pass [`text::clean`] before they reach a terminal. Cells and paragraphs call it
-//! themselves.
+//! Strings from a cluster must pass [`text::clean`] before they reach a terminal. Cells and
+//! paragraphs call it themselves.
 
 pub mod candidates;
 mod difference;
@@ -47,7 +48,12 @@ pub struct Screen {
 
 impl Screen {
     /// For a pipe: no width, no colours.
-    pub const PLAIN: Self = Self { width: None, height: None, colour: false, unicode: true };
+    pub const PLAIN: Self = Self {
+        width: None,
+        height: None,
+        colour: false,
+        unicode: true,
+    };
 }
 
 /// How much a table shows.

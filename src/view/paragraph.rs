@@ -21,9 +21,16 @@ impl Paragraph<'_> {
     /// Appends the paragraph with a line break.
     pub(super) fn write(&self, out: &mut String, screen: &Screen) {
         let body = text::clean(self.body);
-        let available_width =
-            |before: usize| screen.width.map_or(usize::MAX, |width| width.saturating_sub(before).max(1));
-        let lines = text::wrap(&body, available_width(text::width(self.prefix)), available_width(self.indent));
+        let available_width = |before: usize| {
+            screen
+                .width
+                .map_or(usize::MAX, |width| width.saturating_sub(before).max(1))
+        };
+        let lines = text::wrap(
+            &body,
+            available_width(text::width(self.prefix)),
+            available_width(self.indent),
+        );
         for (index, line) in lines.iter().enumerate() {
             if index == 0 {
                 out.push_str(&paint(self.prefix_style, self.prefix, screen.colour));
@@ -46,8 +53,14 @@ pub(super) fn command(out: &mut String, indent: usize, command: &str, screen: &S
 /// Appends a command behind its label, or below it if both do not fit on a line.
 pub(super) fn labelled_command(out: &mut String, label: &str, line: &str, screen: &Screen) {
     let label = format!("  {}  ", text::clean(label));
-    let fits = screen.width.is_none_or(|width| text::width(&label) + text::width(line) <= width);
-    out.push_str(&paint(DIM, if fits { &label } else { label.trim_end() }, screen.colour));
+    let fits = screen
+        .width
+        .is_none_or(|width| text::width(&label) + text::width(line) <= width);
+    out.push_str(&paint(
+        DIM,
+        if fits { &label } else { label.trim_end() },
+        screen.colour,
+    ));
     if !fits {
         out.push('\n');
     }

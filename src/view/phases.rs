@@ -1,4 +1,5 @@
-//! A plan for a terminal: its phases, and last, directly above the question, what it means for data and clients.
+//! A plan for a terminal: its phases, and last, directly above the question, what it means for data
+//! and clients.
 
 use std::ops::Range;
 
@@ -17,24 +18,36 @@ enum Part {
     After,
 }
 
-/// Writes a line for each phase, with the numbers of its steps. A step that has no reversal has its own, unless the title names it.
+/// Writes a line for each phase, with the numbers of its steps. A step that has no reversal has its
+/// own, unless the title names it.
 pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
     let phases = phases(plan);
     let numbers = |steps: &Range<usize>| match steps.len() {
         1 => steps.end.to_string(),
         _ => format!("{}-{}", steps.start + 1, steps.end),
     };
-    let width = phases.iter().map(|(steps, _)| numbers(steps).len()).max().unwrap_or_default();
+    let width = phases
+        .iter()
+        .map(|(steps, _)| numbers(steps).len())
+        .max()
+        .unwrap_or_default();
     for (steps, body) in &phases {
         let prefix = format!("  {:>width$}  ", numbers(steps));
-        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
-            .write(out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: DIM,
+            body,
+            body_style: PLAIN,
+            indent: prefix.len(),
+        }
+        .write(out, screen);
     }
 }
 
 fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     // Writes have stopped before a failover starts.
-    let takeover = event::restoring_step(plan).filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
+    let takeover =
+        event::restoring_step(plan).filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
     let core = takeover.map(|last| 0..=last).or_else(|| plan.outage());
     let core = core.or_else(|| plan.point_of_no_return().map(|step| step..=step));
     let part = |index| match &core {
@@ -51,9 +64,16 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
                 || takeover.is_some() && matches!(step.effect, Effect::DeletePod { .. })
         };
         let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| is_titled(step));
-        match part(first).and_then(|part| title(plan, part)).filter(|_| is_routine) {
+        match part(first)
+            .and_then(|part| title(plan, part))
+            .filter(|_| is_routine)
+        {
             Some(title) => phases.push((first..first + steps.len(), title)),
-            None => phases.extend(steps.iter().map(|(at, step)| (*at..at + 1, super::plan::describe(step)))),
+            None => phases.extend(
+                steps
+                    .iter()
+                    .map(|(at, step)| (*at..at + 1, super::plan::describe(step))),
+            ),
         }
     }
     phases
@@ -64,17 +84,41 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
     let has_new_volumes = plan.stage(Stage::Swap).is_some();
     Some(match (&plan.goal, part) {
         (
-            Goal::Promote { from: Some(from), failover: false, .. }
-            | Goal::Exchange { primary: from, failover: false, .. },
+            Goal::Promote {
+                from: Some(from),
+                failover: false,
+                ..
+            }
+            | Goal::Exchange {
+                primary: from,
+                failover: false,
+                ..
+            },
             Part::Before,
         ) => format!("prepare the members, while {from} still serves"),
         (
-            Goal::Promote { from: Some(_), to, failover: false } | Goal::Exchange { primary: to, failover: false, .. },
+            Goal::Promote {
+                from: Some(_),
+                to,
+                failover: false,
+            }
+            | Goal::Exchange {
+                primary: to,
+                failover: false,
+                ..
+            },
             Part::After,
         ) => {
             format!("let the other members follow {to}, and finish")
         }
-        (Goal::Exchange { primary, failover: false, .. }, Part::During) => {
+        (
+            Goal::Exchange {
+                primary,
+                failover: false,
+                ..
+            },
+            Part::During,
+        ) => {
             format!("stop both members, and start {primary} on the other volumes")
         }
         (Goal::Exchange { primary, .. }, Part::During) => {
@@ -83,24 +127,54 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
         (Goal::Exchange { candidate, .. }, Part::After) => {
             format!("keep {candidate} fenced with the old volumes, and finish")
         }
-        (Goal::Migrate { pod, empty: false, .. }, Part::Before) if has_new_volumes => {
+        (
+            Goal::Migrate {
+                pod, empty: false, ..
+            },
+            Part::Before,
+        ) if has_new_volumes => {
             format!("create new volumes, and copy the data while {pod} runs")
         }
-        (Goal::Migrate { pod, empty: false, .. }, Part::During) if has_new_volumes => {
+        (
+            Goal::Migrate {
+                pod, empty: false, ..
+            },
+            Part::During,
+        ) if has_new_volumes => {
             format!("stop {pod}, copy the last changes, and start it on the copy")
         }
-        (Goal::Migrate { pod, empty: true, .. }, Part::Before) => format!("prepare new volumes for {pod}"),
+        (
+            Goal::Migrate {
+                pod, empty: true, ..
+            },
+            Part::Before,
+        ) => format!("prepare new volumes for {pod}"),
         (Goal::Migrate { pod, .. }, Part::After) if has_new_volumes => {
             format!("let {pod} rejoin, and keep the old volumes")
         }
-        (Goal::Migrate { pod, empty: true, .. }, Part::During) => {
+        (
+            Goal::Migrate {
+                pod, empty: true, ..
+            },
+            Part::During,
+        ) => {
             format!("stop {pod}, and start it on the new volumes")
         }
-        (Goal::Promote { from: Some(from), .. }, Part::Before) if plan.absent.iter().any(|one| one.is_fenced) => {
+        (
+            Goal::Promote {
+                from: Some(from), ..
+            },
+            Part::Before,
+        ) if plan.absent.iter().any(|one| one.is_fenced) => {
             format!("fence {from}, keep its volumes, and prepare the promotion")
         }
         // Otherwise these steps also discard data of the old primary.
-        (Goal::Promote { from: Some(_), to, .. }, Part::After) if !plan.absent.is_empty() => {
+        (
+            Goal::Promote {
+                from: Some(_), to, ..
+            },
+            Part::After,
+        ) if !plan.absent.is_empty() => {
             format!("let the remaining members follow {to}, and finish")
         }
         _ => return None,
@@ -113,15 +187,34 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
     // In an exchange, that step has no line of its own.
     let mut named = plan.steps().zip(1_usize..).map(|(step, number)| {
         let is_hidden = matches!(plan.goal, Goal::Exchange { .. });
-        (step, if is_hidden { format!("{number} ({})", step.effect) } else { number.to_string() })
+        (
+            step,
+            if is_hidden {
+                format!("{number} ({})", step.effect)
+            } else {
+                number.to_string()
+            },
+        )
     });
     lines.extend(named.find_map(|(step, number)| match &step.undo {
-        Undo::PointOfNoReturn { why, .. } => Some(("no undo", format!("after step {number}; {why}"))),
+        Undo::PointOfNoReturn { why, .. } => {
+            Some(("no undo", format!("after step {number}; {why}")))
+        }
         Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
     }));
-    lines.extend(plan.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text)));
-    lines.extend(plan.confirmations.iter().map(|one| ("confirm", one.statement.clone())));
+    lines.extend(
+        plan.accepted
+            .iter()
+            .map(ToString::to_string)
+            .unique()
+            .map(|text| ("risk", text)),
+    );
+    lines.extend(
+        plan.confirmations
+            .iter()
+            .map(|one| ("confirm", one.statement.clone())),
+    );
     write_labelled(out, lines, screen);
 }
 
@@ -133,8 +226,14 @@ pub(super) fn write_labelled(out: &mut String, mut lines: Vec<(&str, String)>, s
     }
     for (label, body) in &lines {
         let prefix = format!("  {label:9}");
-        Paragraph { prefix: &prefix, prefix_style: WARNING, body, body_style: HEADLINE, indent: prefix.len() }
-            .write(out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: WARNING,
+            body,
+            body_style: HEADLINE,
+            indent: prefix.len(),
+        }
+        .write(out, screen);
     }
 }
 
@@ -143,15 +242,26 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
     let summary = plan.summary.clone();
     let is_switchover = matches!(
         plan.goal,
-        Goal::Promote { from: Some(_), failover: false, .. }
-            | Goal::Exchange { failover: false, .. }
-            | Goal::StepDown { .. }
+        Goal::Promote {
+            from: Some(_),
+            failover: false,
+            ..
+        } | Goal::Exchange {
+            failover: false,
+            ..
+        } | Goal::StepDown { .. }
             | Goal::LeadShards { .. }
     );
     if let Some((data, clients)) = summary.split_once("; ").filter(|_| is_switchover) {
         vec![("data", data.to_owned()), ("clients", clients.to_owned())]
     } else if let Some(step) = event::restoring_step(plan) {
-        vec![("data", summary), ("clients", format!("writes work again after step {}", step + 1))]
+        vec![
+            ("data", summary),
+            (
+                "clients",
+                format!("writes work again after step {}", step + 1),
+            ),
+        ]
     } else if let Goal::Migrate { empty, .. } = plan.goal {
         let data = match (empty, plan.stage(Stage::Swap)) {
             (true, _) => "comes from the other members; no volume is deleted",
@@ -160,7 +270,13 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
         };
         vec![("data", data.to_owned()), ("clients", summary)]
     } else if let Goal::ScaleDown { .. } = plan.goal {
-        vec![("data", summary), ("clients", "lose their connections to each removed member".to_owned())]
+        vec![
+            ("data", summary),
+            (
+                "clients",
+                "lose their connections to each removed member".to_owned(),
+            ),
+        ]
     } else {
         vec![("result", summary)]
     }

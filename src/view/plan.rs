@@ -30,30 +30,65 @@ pub enum Detail {
     Operations,
 }
 
-/// Writes a plan that has not been started: on a terminal its phases, for a log or with details each step.
+/// Writes a plan that has not been started: on a terminal its phases, for a log or with details
+/// each step.
 pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
-    Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
-        .write(&mut out, screen);
+    Paragraph {
+        prefix: "",
+        prefix_style: PLAIN,
+        body: &headline(plan),
+        body_style: HEADLINE,
+        indent: 2,
+    }
+    .write(&mut out, screen);
     if detail == Detail::Effect && screen.height.is_some() {
         phases::write_phases(&mut out, plan, screen);
         for body in plan.notes.iter().chain(&plan.interim_notes) {
-            Paragraph { prefix: "  - ", prefix_style: DIM, body, body_style: PLAIN, indent: 4 }.write(&mut out, screen);
+            Paragraph {
+                prefix: "  - ",
+                prefix_style: DIM,
+                body,
+                body_style: PLAIN,
+                indent: 4,
+            }
+            .write(&mut out, screen);
         }
         let mut end = String::new();
         phases::write_consequences(&mut end, plan, screen);
         // A name is typed on a line of its own.
-        let rows_around = plan.goal.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
-        let screen = &Screen { height: screen.height.map(|height| height.saturating_sub(rows_around)), ..*screen };
-        return join_with_hint(out, "-o wide shows each step with its checks, timeout and undo", &end, screen);
+        let rows_around =
+            plan.goal.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
+        let screen = &Screen {
+            height: screen
+                .height
+                .map(|height| height.saturating_sub(rows_around)),
+            ..*screen
+        };
+        return join_with_hint(
+            out,
+            "-o wide shows each step with its checks, timeout and undo",
+            &end,
+            screen,
+        );
     }
     if !plan.summary.is_empty() && plan.confirmations.is_empty() {
-        Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
-            .write(&mut out, screen);
+        Paragraph {
+            prefix: "  ",
+            prefix_style: PLAIN,
+            body: &plan.summary,
+            body_style: PLAIN,
+            indent: 2,
+        }
+        .write(&mut out, screen);
     }
     for (index, step) in plan.steps().enumerate() {
         if plan.outage().is_some_and(|steps| *steps.start() == index) {
-            line(&mut out, &format!("--- {} ---", downtime_markers(plan).0), screen);
+            line(
+                &mut out,
+                &format!("--- {} ---", downtime_markers(plan).0),
+                screen,
+            );
         }
         point_of_no_return(&mut out, plan, index, screen);
         draw_step(&mut out, index, step, screen);
@@ -62,17 +97,37 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         }
         if detail == Detail::Operations {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
-            step.reversed().into_iter().for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
+            step.reversed()
+                .into_iter()
+                .for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
         }
         if plan.outage().is_some_and(|steps| *steps.end() == index) {
-            line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
+            line(
+                &mut out,
+                &format!("--- {} ---", downtime_markers(plan).1),
+                screen,
+            );
         }
     }
-    let accepted: Vec<String> = plan.accepted.iter().map(ToString::to_string).unique().collect();
-    out += &(notes(&accepted, screen) + &notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen));
+    let accepted: Vec<String> = plan
+        .accepted
+        .iter()
+        .map(ToString::to_string)
+        .unique()
+        .collect();
+    out += &(notes(&accepted, screen)
+        + &notes(&plan.notes, screen)
+        + &notes(&plan.interim_notes, screen));
     if detail == Detail::Effect {
         let body = "-o wide shows the checks, the timeout and the undo of each step";
-        Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
+        Paragraph {
+            prefix: "  ",
+            prefix_style: PLAIN,
+            body,
+            body_style: DIM,
+            indent: 4,
+        }
+        .write(&mut out, screen);
     }
     if !plan.confirmations.is_empty() {
         draw_risks(&mut out, plan, screen);
@@ -83,27 +138,56 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 /// Puts a hint between two parts of a plan, unless it would push the headline off the screen.
 pub(super) fn join_with_hint(mut out: String, hint: &str, end: &str, screen: &Screen) -> String {
     if fits(out.lines().count() + 1 + end.lines().count(), screen) {
-        Paragraph { prefix: "  ", prefix_style: PLAIN, body: hint, body_style: DIM, indent: 4 }.write(&mut out, screen);
+        Paragraph {
+            prefix: "  ",
+            prefix_style: PLAIN,
+            body: hint,
+            body_style: DIM,
+            indent: 4,
+        }
+        .write(&mut out, screen);
     }
     out + end
 }
 
 /// Whether so many rows are still on the screen with the question.
 pub(super) fn fits(rows: usize, screen: &Screen) -> bool {
-    screen.height.is_none_or(|height| rows + QUESTION_ROWS <= height)
+    screen
+        .height
+        .is_none_or(|height| rows + QUESTION_ROWS <= height)
 }
 
 /// What the user accepts comes last, so that it is still on the screen with the question.
 fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
-    let confirmations = plan.confirmations.iter().map(|one| ("confirm", one.statement.clone()));
-    phases::write_labelled(out, [("result", plan.summary.clone())].into_iter().chain(confirmations).collect(), screen);
+    let confirmations = plan
+        .confirmations
+        .iter()
+        .map(|one| ("confirm", one.statement.clone()));
+    phases::write_labelled(
+        out,
+        [("result", plan.summary.clone())]
+            .into_iter()
+            .chain(confirmations)
+            .collect(),
+        screen,
+    );
 }
 
 /// Writes the ways back for each former primary that is down after a promotion.
 pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
-    for AbsentMember { pod, node, is_cordoned, is_fenced } in &plan.absent {
-        let state = if *is_fenced { "is fenced, and its volume is kept" } else { "becomes a replica when it returns" };
+    for AbsentMember {
+        pod,
+        node,
+        is_cordoned,
+        is_fenced,
+    } in &plan.absent
+    {
+        let state = if *is_fenced {
+            "is fenced, and its volume is kept"
+        } else {
+            "becomes a replica when it returns"
+        };
         out.push('\n');
         Paragraph {
             prefix: "",
@@ -115,7 +199,11 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         .write(&mut out, screen);
         // Without a node to wait for, the way that keeps the old data is the only one shown.
         let returns = node.as_ref().filter(|_| *is_fenced).map(|node| {
-            if *is_cordoned { format!("once {node} is uncordoned") } else { format!("if {node} comes back") }
+            if *is_cordoned {
+                format!("once {node} is uncordoned")
+            } else {
+                format!("if {node} comes back")
+            }
         });
         let gone = match (node, is_cordoned) {
             (None, _) => "give it a new one",
@@ -123,10 +211,15 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
             (Some(_), false) => "if it is gone",
         }
         .to_owned();
-        let rejoin = Request::Promote { database: set.name.clone(), to: plan.goal.new_primary().cloned() };
+        let rejoin = Request::Promote {
+            database: set.name.clone(),
+            to: plan.goal.new_primary().cloned(),
+        };
         let width = returns.as_ref().unwrap_or(&gone).len();
-        for (condition, request) in
-            returns.map(|returns| (returns, rejoin)).into_iter().chain([(gone, Request::Rebuild(pod.clone()))])
+        for (condition, request) in returns
+            .map(|returns| (returns, rejoin))
+            .into_iter()
+            .chain([(gone, Request::Rebuild(pod.clone()))])
         {
             let command = format!("`{}`", Command::plugin(&set.namespace, request));
             labelled_command(&mut out, &format!("{condition:width$}"), &command, screen);
@@ -137,7 +230,9 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
 
 /// The markers before and after the steps with downtime.
 fn downtime_markers(plan: &Plan) -> (String, String) {
-    let Goal::Migrate { pod, .. } = &plan.goal else { return ("writes pause".to_owned(), "writes resume".to_owned()) };
+    let Goal::Migrate { pod, .. } = &plan.goal else {
+        return ("writes pause".to_owned(), "writes resume".to_owned());
+    };
     (format!("{pod} goes down"), format!("{pod} is up again"))
 }
 
@@ -164,9 +259,23 @@ pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
 
 /// Writes how far a run has got, below its plan: on a terminal in one line.
 pub fn progress(of: &Run, screen: &Screen) -> String {
-    let next = of.plan.steps().enumerate().find(|(index, _)| of.progress(*index) != Progress::Done);
-    let Some((_, next)) = next.filter(|_| screen.height.is_some()) else { return run(of, screen) };
-    notes(&[format!("{} of {} steps done; next: {}", of.steps_done(), of.plan.step_count(), next.effect)], screen)
+    let next = of
+        .plan
+        .steps()
+        .enumerate()
+        .find(|(index, _)| of.progress(*index) != Progress::Done);
+    let Some((_, next)) = next.filter(|_| screen.height.is_some()) else {
+        return run(of, screen);
+    };
+    notes(
+        &[format!(
+            "{} of {} steps done; next: {}",
+            of.steps_done(),
+            of.plan.step_count(),
+            next.effect
+        )],
+        screen,
+    )
 }
 
 /// Writes the state of every step of a run.
@@ -174,7 +283,9 @@ pub fn run(run: &Run, screen: &Screen) -> String {
     let mut out = String::new();
     let stopped = match run.status() {
         RunStatus::Stopped { step, .. } => Some(step),
-        RunStatus::Open | RunStatus::Finished | RunStatus::Abandoned | RunStatus::Undone { .. } => None,
+        RunStatus::Open | RunStatus::Finished | RunStatus::Abandoned | RunStatus::Undone { .. } => {
+            None
+        }
     };
     for (index, step) in run.plan.steps().enumerate() {
         let (word, style) = match run.progress(index) {
@@ -186,8 +297,14 @@ pub fn run(run: &Run, screen: &Screen) -> String {
         };
         let prefix = format!("  {:>2}  {word:<18}", index + 1);
         let body = step.effect.to_string();
-        Paragraph { prefix: &prefix, prefix_style: style, body: &body, body_style: PLAIN, indent: prefix.len() }
-            .write(&mut out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: style,
+            body: &body,
+            body_style: PLAIN,
+            indent: prefix.len(),
+        }
+        .write(&mut out, screen);
     }
     out
 }
@@ -195,31 +312,75 @@ pub fn run(run: &Run, screen: &Screen) -> String {
 /// The headline: `plan for statefulset/db in namespace shop: scale from 3 to 2 replicas`.
 fn headline(plan: &Plan) -> String {
     let goal = match &plan.goal {
-        Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => format!("scale from {from} to {to} replicas"),
-        Goal::Promote { from: None, to, .. } => format!("repair replication, with {to} as the primary"),
-        Goal::Promote { from: Some(from), to, failover } => {
-            format!("{} from {from} to {to}", if *failover { "failover" } else { "switchover" })
+        Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => {
+            format!("scale from {from} to {to} replicas")
         }
-        Goal::Exchange { primary, candidate, failover } => {
+        Goal::Promote { from: None, to, .. } => {
+            format!("repair replication, with {to} as the primary")
+        }
+        Goal::Promote {
+            from: Some(from),
+            to,
+            failover,
+        } => {
+            format!(
+                "{} from {from} to {to}",
+                if *failover { "failover" } else { "switchover" }
+            )
+        }
+        Goal::Exchange {
+            primary,
+            candidate,
+            failover,
+        } => {
             format!(
                 "{} by exchange of volumes between {primary} and {candidate}",
                 if *failover { "failover" } else { "switchover" }
             )
         }
-        Goal::Migrate { pod, from, to: Some(to), empty } if from == to => {
+        Goal::Migrate {
+            pod,
+            from,
+            to: Some(to),
+            empty,
+        } if from == to => {
             format!(
                 "{} new volumes on {to}",
-                if *empty { format!("rebuild {pod} with") } else { format!("copy {pod} to") }
+                if *empty {
+                    format!("rebuild {pod} with")
+                } else {
+                    format!("copy {pod} to")
+                }
             )
         }
-        Goal::Migrate { pod, from, to: Some(to), empty: true } => {
+        Goal::Migrate {
+            pod,
+            from,
+            to: Some(to),
+            empty: true,
+        } => {
             format!("rebuild {pod} with empty volumes on {to}; its volumes on {from} are kept")
         }
-        Goal::Migrate { pod, from, to: Some(to), empty: false } => {
+        Goal::Migrate {
+            pod,
+            from,
+            to: Some(to),
+            empty: false,
+        } => {
             format!("migrate {pod} and its volumes from {from} to {to}")
         }
-        Goal::Migrate { pod, to: None, empty: true, .. } => format!("rebuild {pod} with new volumes"),
-        Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
+        Goal::Migrate {
+            pod,
+            to: None,
+            empty: true,
+            ..
+        } => format!("rebuild {pod} with new volumes"),
+        Goal::Migrate {
+            pod,
+            from,
+            to: None,
+            ..
+        } => format!("migrate {pod} and its volumes off {from}"),
         Goal::ReadPositions => "find the member with the newest data".to_owned(),
         Goal::Recover { from } => format!("start the cluster again from the data of {from}"),
         Goal::Cleanup => "clean up after migrations and rebuilds".to_owned(),
@@ -233,12 +394,17 @@ fn headline(plan: &Plan) -> String {
         | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };
-    let headline =
-        format!("plan for statefulset/{} in namespace {}: {goal}", plan.workload.name, plan.workload.namespace);
+    let headline = format!(
+        "plan for statefulset/{} in namespace {}: {goal}",
+        plan.workload.name, plan.workload.namespace
+    );
     if !plan.unverified {
         return headline;
     }
-    format!("UNVERIFIED {headline}; never tested on a real cluster of {}", plan.engine)
+    format!(
+        "UNVERIFIED {headline}; never tested on a real cluster of {}",
+        plan.engine
+    )
 }
 
 fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Screen) {
@@ -249,7 +415,14 @@ fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Scre
 }
 
 fn line(out: &mut String, text: &str, screen: &Screen) {
-    Paragraph { prefix: "  ", prefix_style: PLAIN, body: text, body_style: WARNING, indent: 2 }.write(out, screen);
+    Paragraph {
+        prefix: "  ",
+        prefix_style: PLAIN,
+        body: text,
+        body_style: WARNING,
+        indent: 2,
+    }
+    .write(out, screen);
 }
 
 pub(super) fn describe(step: &Step) -> String {
@@ -261,8 +434,14 @@ pub(super) fn describe(step: &Step) -> String {
 
 fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
     let (prefix, body) = (format!("  {:>2}  ", index + 1), describe(step));
-    Paragraph { prefix: &prefix, prefix_style: DIM, body: &body, body_style: HEADLINE, indent: INDENT }
-        .write(out, screen);
+    Paragraph {
+        prefix: &prefix,
+        prefix_style: DIM,
+        body: &body,
+        body_style: HEADLINE,
+        indent: INDENT,
+    }
+    .write(out, screen);
 }
 
 fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
@@ -271,16 +450,30 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
         descriptions.join("; ")
     };
     let timeout = phrase::duration(step.timeout.duration().as_secs());
-    let done_when = if step.ensures.is_empty() { effect_result(step) } else { Some(describe(&step.ensures)) };
+    let done_when = if step.ensures.is_empty() {
+        effect_result(step)
+    } else {
+        Some(describe(&step.ensures))
+    };
     let end = match done_when {
         Some(done_when) => ("done when  ", format!("{done_when} (timeout {timeout})")),
         None => ("timeout    ", timeout),
     };
-    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo))];
+    let lines = [
+        ("requires   ", describe(&step.requires)),
+        end,
+        ("undo       ", undo(&step.undo)),
+    ];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
-        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
-            .write(out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: DIM,
+            body,
+            body_style: PLAIN,
+            indent: prefix.len(),
+        }
+        .write(out, screen);
     }
 }
 
@@ -288,17 +481,26 @@ fn draw_operations(out: &mut String, label: &str, effect: &Effect, screen: &Scre
     let prefix = format!("{:INDENT$}{label}", "");
     for (pod, operation) in effect.operations() {
         let body = format!("{operation} in {pod}");
-        Paragraph { prefix: &prefix, prefix_style: WARNING, body: &body, body_style: PLAIN, indent: prefix.len() }
-            .write(out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: WARNING,
+            body: &body,
+            body_style: PLAIN,
+            indent: prefix.len(),
+        }
+        .write(out, screen);
     }
 }
 
-/// The result of a step that waits for no check; `None` if it would only repeat the text of the step.
+/// The result of a step that waits for no check; `None` if it would only repeat the text of the
+/// step.
 fn effect_result(step: &Step) -> Option<String> {
     if let Some(check) = step.applied_when.check() {
         return Some(check.to_string());
     }
-    let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else { return None };
+    let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else {
+        return None;
+    };
     Some(format!("the command succeeds in {}", pod.name))
 }
 
@@ -307,7 +509,9 @@ fn undo(undo: &Undo) -> String {
         Undo::Reverse(reversal) => reversal.effect.to_string(),
         Undo::NotNeeded { why } => format!("not needed: {why}"),
         Undo::Impossible { why } => format!("not possible: {why}"),
-        Undo::PointOfNoReturn { by, why } => format!("before this step is done: {}; afterwards: {why}", by.effect),
+        Undo::PointOfNoReturn { by, why } => {
+            format!("before this step is done: {}; afterwards: {why}", by.effect)
+        }
     }
 }
 
@@ -315,8 +519,14 @@ fn undo(undo: &Undo) -> String {
 pub fn notes(notes: &[String], screen: &Screen) -> String {
     let mut out = String::new();
     for note in notes {
-        Paragraph { prefix: "  ", prefix_style: PLAIN, body: note, body_style: PLAIN, indent: 4 }
-            .write(&mut out, screen);
+        Paragraph {
+            prefix: "  ",
+            prefix_style: PLAIN,
+            body: note,
+            body_style: PLAIN,
+            indent: 4,
+        }
+        .write(&mut out, screen);
     }
     out
 }
@@ -330,17 +540,30 @@ mod tests {
     #[test]
     fn a_step_shows_its_checks_or_else_its_result_or_else_only_its_timeout() {
         let done = Check::Set(SetHas::Replicas(2));
-        let undo = Undo::NotNeeded { why: "a test".to_owned() };
-        let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
+        let undo = Undo::NotNeeded {
+            why: "a test".to_owned(),
+        };
+        let mut step = Step::observed(
+            Effect::SetReplicas { from: 3, to: 2 },
+            done,
+            undo,
+            Timeout::seconds(30),
+        );
         let first_line = |step: &Step| {
             let mut out = String::new();
             draw_checks(&mut out, step, &Screen::PLAIN);
             out.lines().next().unwrap().trim().to_owned()
         };
         step.ensures.push(Check::Set(SetHas::ReadyPods(2)));
-        assert_eq!(first_line(&step), "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)");
+        assert_eq!(
+            first_line(&step),
+            "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)"
+        );
         step.ensures.clear();
-        assert_eq!(first_line(&step), "done when  spec.replicas is 2 (timeout 30s)");
+        assert_eq!(
+            first_line(&step),
+            "done when  spec.replicas is 2 (timeout 30s)"
+        );
         step.applied_when = AppliedWhen::Idempotent;
         assert_eq!(first_line(&step), "timeout    30s");
     }

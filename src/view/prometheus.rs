@@ -16,11 +16,20 @@ type Gauge = (&'static str, &'static str);
 
 const TIME: Gauge = ("status_timestamp_seconds", "When the cluster was read.");
 const HEALTHY: Gauge = ("healthy", "Whether the database passes status --check.");
-const DESIRED: Gauge = ("members_desired", "Replicas of the StatefulSets of the database.");
+const DESIRED: Gauge = (
+    "members_desired",
+    "Replicas of the StatefulSets of the database.",
+);
 const READY: Gauge = ("members_ready", "Members whose pod is ready.");
-const FINDING: Gauge = ("finding", "A finding that is not the consequence of another one.");
+const FINDING: Gauge = (
+    "finding",
+    "A finding that is not the consequence of another one.",
+);
 const ROLE: Gauge = ("member_role", "The role that a member reports.");
-const SAFE: Gauge = ("member_safe_to_stop", "Whether a member is known to be safe to stop.");
+const SAFE: Gauge = (
+    "member_safe_to_stop",
+    "Whether a member is known to be safe to stop.",
+);
 const LAG_BYTES: Gauge = ("member_lag_bytes", "Replication lag in bytes.");
 const LAG_SECONDS: Gauge = ("member_lag_seconds", "Replication lag in seconds.");
 
@@ -32,22 +41,45 @@ impl Samples {
     fn add(&mut self, gauge: Gauge, labels: &[(&str, &str)], value: Option<impl Display>) {
         let Some(value) = value else { return };
         let escape = |label: &str| text::clean(label).replace('\\', r"\\").replace('"', "\\\"");
-        let labels = labels.iter().map(|(name, label)| format!("{name}=\"{}\"", escape(label))).join(",");
-        let labels = if labels.is_empty() { labels } else { format!("{{{labels}}}") };
-        self.0.entry(gauge).or_default().insert(labels, value.to_string());
+        let labels = labels
+            .iter()
+            .map(|(name, label)| format!("{name}=\"{}\"", escape(label)))
+            .join(",");
+        let labels = if labels.is_empty() {
+            labels
+        } else {
+            format!("{{{labels}}}")
+        };
+        self.0
+            .entry(gauge)
+            .or_default()
+            .insert(labels, value.to_string());
     }
 
     fn add_database(&mut self, report: &Report) {
-        let labels = [("namespace", report.head.namespace.as_str()), ("name", report.head.name.as_str())];
+        let labels = [
+            ("namespace", report.head.namespace.as_str()),
+            ("name", report.head.name.as_str()),
+        ];
         self.add(HEALTHY, &labels, Some(u8::from(report.doubt().is_none())));
         self.add(DESIRED, &labels, Some(report.head.replicas));
         self.add(READY, &labels, report.head.ready);
         for finding in report.causes() {
-            let (code, severity) = (finding.code.to_string(), <&str>::from(finding.severity).to_lowercase());
-            self.add(FINDING, &[labels, [("code", &code), ("severity", &severity)]].concat(), Some(1));
+            let (code, severity) = (
+                finding.code.to_string(),
+                <&str>::from(finding.severity).to_lowercase(),
+            );
+            self.add(
+                FINDING,
+                &[labels, [("code", &code), ("severity", &severity)]].concat(),
+                Some(1),
+            );
         }
         for row in &report.rows {
-            self.add_member(&[&labels[..], &[("member", row.pod.as_str())]].concat(), row);
+            self.add_member(
+                &[&labels[..], &[("member", row.pod.as_str())]].concat(),
+                row,
+            );
         }
     }
 
@@ -61,7 +93,9 @@ impl Samples {
             self.add(
                 LAG_SECONDS,
                 labels,
-                lag.delay_ms.value().map(|delay| Duration::from_millis(*delay).as_secs_f64()),
+                lag.delay_ms
+                    .value()
+                    .map(|delay| Duration::from_millis(*delay).as_secs_f64()),
             );
         }
     }
@@ -76,7 +110,10 @@ pub fn metrics(reports: &[Report], taken_at: Timestamp) -> String {
     }
     let mut out = String::new();
     for ((name, help), values) in samples.0 {
-        _ = writeln!(out, "# HELP stateful_{name} {help}\n# TYPE stateful_{name} gauge");
+        _ = writeln!(
+            out,
+            "# HELP stateful_{name} {help}\n# TYPE stateful_{name} gauge"
+        );
         for (labels, value) in values {
             _ = writeln!(out, "stateful_{name}{labels} {value}");
         }

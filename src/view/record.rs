@@ -1,4 +1,5 @@
-//! The lines of a change with `-o json`. Each can be understood without the others; steps count from 1, and durations are in seconds.
+//! The lines of a change with `-o json`. Each can be understood without the others; steps count
+//! from 1, and durations are in seconds.
 
 use std::time::Duration;
 
@@ -22,7 +23,11 @@ pub(super) struct Line<'a> {
 /// What has happened.
 #[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "event")]
+#[serde(
+    rename_all = "camelCase",
+    rename_all_fields = "camelCase",
+    tag = "event"
+)]
 pub enum Record {
     /// A step starts.
     Step(Step),
@@ -70,7 +75,12 @@ struct Origin {
 impl Origin {
     fn of(plan: &Plan) -> Self {
         let set = plan.workload.clone();
-        Self { namespace: set.namespace, name: set.name, run: plan.id.to_string(), operation: plan.goal.to_string() }
+        Self {
+            namespace: set.namespace,
+            name: set.name,
+            run: plan.id.to_string(),
+            operation: plan.goal.to_string(),
+        }
     }
 }
 
@@ -112,7 +122,10 @@ pub struct RunDone {
 
 impl RunDone {
     pub fn new(plan: &Plan, outage: Option<Duration>) -> Self {
-        let (outage, is_migration) = (outage.map(seconds), matches!(plan.goal, Goal::Migrate { .. }));
+        let (outage, is_migration) = (
+            outage.map(seconds),
+            matches!(plan.goal, Goal::Migrate { .. }),
+        );
         Self {
             origin: Origin::of(plan),
             member: member_of(&plan.goal).map(str::to_owned),
@@ -135,7 +148,8 @@ pub struct Summary {
     pub text: String,
     /// The IDs of the runs that have started a step.
     pub runs: Vec<String>,
-    /// The member that the last finished promotion has made the primary; never set by `drain`, which changes several databases.
+    /// The member that the last finished promotion has made the primary; never set by `drain`,
+    /// which changes several databases.
     pub primary: Option<PodName>,
     /// The longest write pause of its finished runs.
     pub write_pause_seconds: Option<f64>,
@@ -178,7 +192,9 @@ impl Record {
     pub fn of(event: &Event, plan: &Plan) -> Self {
         let describe = |index: usize| {
             let effect = plan.step(index).map(|step| &step.effect);
-            let member = effect.and_then(|effect| effect.members().last().copied()).or(member_of(&plan.goal));
+            let member = effect
+                .and_then(|effect| effect.members().last().copied())
+                .or(member_of(&plan.goal));
             Step {
                 origin: Origin::of(plan),
                 member: member.map(str::to_owned),
@@ -189,15 +205,28 @@ impl Record {
         };
         match event.clone() {
             Event::Started { step } => Self::Step(describe(step)),
-            Event::Waiting { step, why, since, timeout, progress } => Self::Waiting {
+            Event::Waiting {
+                step,
+                why,
+                since,
+                timeout,
+                progress,
+            } => Self::Waiting {
                 step: describe(step),
                 why,
                 seconds: seconds(since),
                 timeout_seconds: seconds(timeout),
-                percent: progress.map(|amount| (amount.done.saturating_mul(100) / amount.total.max(1)).min(100)),
+                percent: progress
+                    .map(|amount| (amount.done.saturating_mul(100) / amount.total.max(1)).min(100)),
             },
-            Event::Retrying { step, why } => Self::Retrying { step: describe(step), why },
-            Event::Done { step, took } => Self::StepDone { step: describe(step), seconds: seconds(took) },
+            Event::Retrying { step, why } => Self::Retrying {
+                step: describe(step),
+                why,
+            },
+            Event::Done { step, took } => Self::StepDone {
+                step: describe(step),
+                seconds: seconds(took),
+            },
         }
     }
 
@@ -206,7 +235,10 @@ impl Record {
     /// # Panics
     /// Never: a record is plain data.
     pub fn line(&self, time: Timestamp) -> String {
-        let line = Line { time: format!("{time:.3}"), record: self };
+        let line = Line {
+            time: format!("{time:.3}"),
+            record: self,
+        };
         json::escaped(&serde_json::to_string(&line).expect("a record is plain data")) + "\n"
     }
 }

@@ -9,19 +9,38 @@ use crate::planner::Refusal;
 pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
     let mut out = String::new();
     for objection in &refusal.objections {
-        let allow = objection.rule.allow().map(|word| format!("override with --allow {word}"));
+        let allow = objection
+            .rule
+            .allow()
+            .map(|word| format!("override with --allow {word}"));
         let lines = [
             ("  reason    ", Some(&objection.measured)),
             ("  rule      ", Some(&objection.limit)),
             ("  fix       ", objection.hint.as_ref()),
-            (if objection.hint.is_some() { "  or        " } else { "  to force  " }, allow.as_ref()),
+            (
+                if objection.hint.is_some() {
+                    "  or        "
+                } else {
+                    "  to force  "
+                },
+                allow.as_ref(),
+            ),
         ];
         if !out.is_empty() {
             out.push('\n');
         }
-        for (prefix, body) in lines.into_iter().filter_map(|(prefix, body)| Some((prefix, body?))) {
-            Paragraph { prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
-                .write(&mut out, screen);
+        for (prefix, body) in lines
+            .into_iter()
+            .filter_map(|(prefix, body)| Some((prefix, body?)))
+        {
+            Paragraph {
+                prefix,
+                prefix_style: DIM,
+                body,
+                body_style: PLAIN,
+                indent: prefix.len(),
+            }
+            .write(&mut out, screen);
         }
     }
     out

@@ -48,7 +48,10 @@ pub struct Action {
 impl Action {
     /// An action that its effects describe.
     pub fn of(plan: Plan) -> Self {
-        Self { description: effects(&plan), plan: Some(plan) }
+        Self {
+            description: effects(&plan),
+            plan: Some(plan),
+        }
     }
 }
 
@@ -61,10 +64,25 @@ impl Outline {
 
 /// Writes the actions of a rolling restart; with details, each with its plan.
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
-    let consequences = outline.consequences.iter().flat_map(|Consequences { data, clients, irreversible }| {
-        [("data", (*data).to_owned()), ("clients", clients.clone()), ("no undo", (*irreversible).to_owned())]
-    });
-    let risks = outline.accepted.iter().map(ToString::to_string).unique().map(|text| ("risk", text));
+    let consequences = outline.consequences.iter().flat_map(
+        |Consequences {
+             data,
+             clients,
+             irreversible,
+         }| {
+            [
+                ("data", (*data).to_owned()),
+                ("clients", clients.clone()),
+                ("no undo", (*irreversible).to_owned()),
+            ]
+        },
+    );
+    let risks = outline
+        .accepted
+        .iter()
+        .map(ToString::to_string)
+        .unique()
+        .map(|text| ("risk", text));
     let mut end = String::new();
     phases::write_labelled(&mut end, consequences.chain(risks).collect(), screen);
     let mut out = actions(outline, Summaries::Shown, screen);
@@ -72,13 +90,23 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
         if !plan::fits(out.lines().count() + end.lines().count(), screen) {
             out = actions(outline, Summaries::Omitted, screen);
         }
-        return plan::join_with_hint(out, "-o wide shows the steps of each action, with their checks", &end, screen);
+        return plan::join_with_hint(
+            out,
+            "-o wide shows the steps of each action, with their checks",
+            &end,
+            screen,
+        );
     }
-    out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    out.extend(
+        outline
+            .plans()
+            .map(|one| format!("\n{}", plan::plan(one, detail, screen))),
+    );
     out + &end
 }
 
-/// Whether each action has the summary of its plan. On a short screen they give way to the consequences of the whole.
+/// Whether each action has the summary of its plan. On a short screen they give way to the
+/// consequences of the whole.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Summaries {
     Shown,
@@ -89,7 +117,14 @@ enum Summaries {
 fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
     let mut out = String::new();
     let write = |out: &mut String, prefix: &str, body: &str, body_style| {
-        Paragraph { prefix, prefix_style: DIM, body, body_style, indent: prefix.len().max(2) }.write(out, screen);
+        Paragraph {
+            prefix,
+            prefix_style: DIM,
+            body,
+            body_style,
+            indent: prefix.len().max(2),
+        }
+        .write(out, screen);
     };
     write(&mut out, "", &outline.headline, HEADLINE);
     out += &plan::notes(&outline.findings, screen);
@@ -108,13 +143,18 @@ fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
 /// The parts of a plan that the description of its action does not imply.
 fn particulars(plan: &Plan, summaries: Summaries) -> Vec<String> {
     let is_restart = matches!(plan.goal, Goal::Restart { .. } | Goal::Migrate { .. });
-    let steps = plan.steps().filter(|step| is_restart && !step.effect.operations().is_empty());
+    let steps = plan
+        .steps()
+        .filter(|step| is_restart && !step.effect.operations().is_empty());
     let texts = (summaries == Summaries::Shown)
         .then_some(&plan.summary)
         .into_iter()
         .chain(&plan.notes)
         .chain(&plan.interim_notes);
-    steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
+    steps
+        .map(|step| step.effect.to_string())
+        .chain(texts.filter(|text| !text.is_empty()).cloned())
+        .collect()
 }
 
 /// The result of a finished run: `db-2 restarted in 14s, ready and in sync`.
@@ -123,13 +163,21 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
     match &plan.goal {
         Goal::Evict { pod, moves: false } => format!("{pod} stopped"),
         Goal::Cordon { node } => format!("{node} cordoned"),
-        Goal::Exchange { primary, candidate, .. } => {
-            let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
-            format!("{primary} and {candidate} exchanged their volumes{}", pause.unwrap_or_default())
+        Goal::Exchange {
+            primary, candidate, ..
+        } => {
+            let pause = write_pause
+                .map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            format!(
+                "{primary} and {candidate} exchanged their volumes{}",
+                pause.unwrap_or_default()
+            )
         }
         Goal::Restart { pod } | Goal::Evict { pod, moves: true } => {
             let times = run.entries.first().zip(run.entries.last());
-            let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
+            let seconds = times.map_or(0, |(first, last)| {
+                last.at.duration_since(first.at).as_secs()
+            });
             let mut checks = plan.steps().flat_map(|step| &step.ensures);
             let state = match (
                 checks.any(|check| matches!(check, Check::Member(_, MemberIs::Rejoined))),
@@ -139,19 +187,37 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
                 (true, true) => "ready",
                 (true, false) => "ready and in sync",
             };
-            let verb = if let Goal::Restart { .. } = plan.goal { "restarted" } else { "moved" };
+            let verb = if let Goal::Restart { .. } = plan.goal {
+                "restarted"
+            } else {
+                "moved"
+            };
             format!("{pod} {verb} in {}, {state}", phrase::duration(seconds))
         }
-        Goal::Promote { from: Some(from), to, .. } => {
-            let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
-            let restarted =
-                if has_deleted_pod(run) { format!("; {from} restarted as a replica") } else { String::new() };
-            format!("switchover from {from} to {to}{}{restarted}", pause.unwrap_or_default())
+        Goal::Promote {
+            from: Some(from),
+            to,
+            ..
+        } => {
+            let pause = write_pause
+                .map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            let restarted = if has_deleted_pod(run) {
+                format!("; {from} restarted as a replica")
+            } else {
+                String::new()
+            };
+            format!(
+                "switchover from {from} to {to}{}{restarted}",
+                pause.unwrap_or_default()
+            )
         }
         // GitOps or a webhook may have kept the old template, which the end of the resize checks.
-        Goal::Resize(_) if plan.is_recreation() => "the StatefulSet is recreated, and has adopted its pods".to_owned(),
+        Goal::Resize(_) if plan.is_recreation() => {
+            "the StatefulSet is recreated, and has adopted its pods".to_owned()
+        }
         Goal::Migrate { pod, .. } => {
-            let down = write_pause.map(|pause| format!(": down for at most {:.1} s", pause.as_secs_f64()));
+            let down =
+                write_pause.map(|pause| format!(": down for at most {:.1} s", pause.as_secs_f64()));
             format!("{pod} migrated{}", down.unwrap_or_default())
         }
         Goal::Promote { .. }
@@ -171,14 +237,30 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
 
 /// A deletion that was skipped has no entry `Began`.
 fn has_deleted_pod(run: &Run) -> bool {
-    let deletion = run.plan.steps().position(|step| matches!(step.effect, Effect::DeletePod { .. }));
-    deletion.is_some_and(|step| run.entries.iter().any(|entry| entry.event == JournalEvent::Began { step }))
+    let deletion = run
+        .plan
+        .steps()
+        .position(|step| matches!(step.effect, Effect::DeletePod { .. }));
+    deletion.is_some_and(|step| {
+        run.entries
+            .iter()
+            .any(|entry| entry.event == JournalEvent::Began { step })
+    })
 }
 
 /// The steps of a short plan in one sentence.
 pub fn effects(plan: &Plan) -> String {
     // The other steps of a recreation only change temporary settings.
-    let shown = plan.steps().filter(|step| !plan.is_recreation() || step.undo.is_final());
-    let separator = if matches!(plan.goal, Goal::Resize(_)) { ", then " } else { "; " };
-    shown.map(|step| step.effect.to_string()).collect::<Vec<_>>().join(separator)
+    let shown = plan
+        .steps()
+        .filter(|step| !plan.is_recreation() || step.undo.is_final());
+    let separator = if matches!(plan.goal, Goal::Resize(_)) {
+        ", then "
+    } else {
+        "; "
+    };
+    shown
+        .map(|step| step.effect.to_string())
+        .collect::<Vec<_>>()
+        .join(separator)
 }

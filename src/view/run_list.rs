@@ -66,7 +66,11 @@ impl RunList {
     pub fn new(runs: impl Iterator<Item = (WorkloadRef, Line)>) -> Self {
         let mut items: Vec<Item> = runs.map(|(set, line)| item(set, &line)).collect();
         items.sort_by(|one, other| other.run.cmp(&one.run));
-        Self { api_version: API_VERSION, kind: "RunList", items }
+        Self {
+            api_version: API_VERSION,
+            kind: "RunList",
+            items,
+        }
     }
 }
 
@@ -98,5 +102,10 @@ fn item(set: WorkloadRef, line: &Line) -> Item {
 
 fn steps(run: &Run) -> Vec<Step> {
     let steps = run.plan.steps().enumerate();
-    steps.map(|(at, step)| Step { text: step.effect.to_string(), done: run.progress(at) == Progress::Done }).collect()
+    steps
+        .map(|(at, step)| Step {
+            text: step.effect.to_string(),
+            done: run.progress(at) == Progress::Done,
+        })
+        .collect()
 }

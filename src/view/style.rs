@@ -1,7 +1,7 @@
 //! Meaning of the colours. They add no information to the text.
 //!
-//! The basic yellow, cyan and green of common terminals are unreadable on white. These shades of the 256 colours have a contrast of
-//! at least 3:1 on both white and black.
+//! The basic yellow, cyan and green of common terminals are unreadable on white. These shades of
+//! the 256 colours have a contrast of at least 3:1 on both white and black.
 
 use anstyle::{Ansi256Color, AnsiColor, Style};
 
@@ -23,5 +23,9 @@ pub(super) const GOOD: Style = Ansi256Color(28).on_default();
 
 /// Styles a text if colours are enabled.
 pub(super) fn paint(style: Style, text: &str, colour: bool) -> String {
-    if colour && !style.is_plain() && !text.is_empty() { format!("{style}{text}{style:#}") } else { text.to_owned() }
+    if colour && !style.is_plain() && !text.is_empty() {
+        format!("{style}{text}{style:#}")
+    } else {
+        text.to_owned()
+    }
 }

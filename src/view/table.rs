@@ -31,7 +31,11 @@ impl Cell {
     }
 
     pub(super) fn styled(content: impl AsRef<str>, style: Style) -> Self {
-        Self { text: text::clean(content.as_ref()).into_owned(), style, has_value: true }
+        Self {
+            text: text::clean(content.as_ref()).into_owned(),
+            style,
+            has_value: true,
+        }
     }
 
     /// A value that does not apply.
@@ -50,7 +54,11 @@ impl Cell {
     }
 
     fn placeholder(text: &str) -> Self {
-        Self { text: text.to_owned(), style: DIM, has_value: false }
+        Self {
+            text: text.to_owned(),
+            style: DIM,
+            has_value: false,
+        }
     }
 }
 
@@ -69,21 +77,30 @@ impl Column {
         self.cells.iter().any(|cell| cell.has_value)
     }
 
-    /// Cuts the beginning of names that are longer than `limit`, unless they could then be confused.
+    /// Cuts the beginning of names that are longer than `limit`, unless they could then be
+    /// confused.
     pub(super) fn abbreviate(&mut self, limit: usize, screen: &Screen) {
         let dots = if screen.unicode { "…" } else { "..." };
         let short = |cell: &Cell| {
             let excess = cell.text.chars().count().saturating_sub(limit);
             let end = cell.text.chars().skip(excess + text::width(dots));
-            if excess == 0 { cell.text.clone() } else { dots.chars().chain(end).collect() }
+            if excess == 0 {
+                cell.text.clone()
+            } else {
+                dots.chars().chain(end).collect()
+            }
         };
         let names: Vec<String> = self.cells.iter().map(short).collect();
         if names.iter().collect::<HashSet<_>>().len() == names.len() {
-            self.cells.iter_mut().zip(names).for_each(|(cell, name)| cell.text = name);
+            self.cells
+                .iter_mut()
+                .zip(names)
+                .for_each(|(cell, name)| cell.text = name);
         }
     }
 
-    /// Cuts the middle of names that are longer than `limit`. If different names would look equal, it cuts elsewhere, or less.
+    /// Cuts the middle of names that are longer than `limit`. If different names would look equal,
+    /// it cuts elsewhere, or less.
     pub(super) fn cut_middle(&mut self, limit: usize, screen: &Screen) {
         let count_different = |names: &[String]| names.iter().collect::<HashSet<_>>().len();
         let full: Vec<String> = self.cells.iter().map(|cell| cell.text.clone()).collect();
@@ -94,15 +111,26 @@ impl Column {
             starts.into_iter().map(move |start| (limit, start))
         });
         let mut candidates = cuts.map(|(limit, start)| {
-            full.iter().map(|name| text::cut_after(name, start, limit, screen.unicode)).collect::<Vec<_>>()
+            full.iter()
+                .map(|name| text::cut_after(name, start, limit, screen.unicode))
+                .collect::<Vec<_>>()
         });
         if let Some(names) = candidates.find(|names| count_different(names) == different) {
-            self.cells.iter_mut().zip(names).for_each(|(cell, name)| cell.text = name);
+            self.cells
+                .iter_mut()
+                .zip(names)
+                .for_each(|(cell, name)| cell.text = name);
         }
     }
 
     pub(super) fn width(&self) -> usize {
-        let cells = self.cells.iter().flat_map(|cell| cell.text.lines()).map(text::width).max().unwrap_or(0);
+        let cells = self
+            .cells
+            .iter()
+            .flat_map(|cell| cell.text.lines())
+            .map(text::width)
+            .max()
+            .unwrap_or(0);
         cells.max(text::width(self.title))
     }
 }
@@ -115,19 +143,27 @@ pub(super) fn fit(columns: &mut Vec<Column>, width: Option<usize>) {
     for (gap, min_rank) in [(GAP, OPTIONAL_RANK), (NARROW_GAP, 1)] {
         while required_width(columns, gap) > width {
             let ranks = (0..columns.len()).filter(|at| columns[*at].rank >= min_rank);
-            let Some(least) = ranks.max_by_key(|at| columns[*at].rank) else { break };
+            let Some(least) = ranks.max_by_key(|at| columns[*at].rank) else {
+                break;
+            };
             columns.remove(least);
         }
     }
 }
 
-/// Like [`fit`], and then breaks the sentences in the column `title` into lines, if the table is still too wide.
+/// Like [`fit`], and then breaks the sentences in the column `title` into lines, if the table is
+/// still too wide.
 pub(super) fn fit_by_wrapping(columns: &mut Vec<Column>, title: &str, width: Option<usize>) {
     fit(columns, width);
     let excess = width.map_or(0, |width| excess(columns, width));
-    for column in columns.iter_mut().filter(|column| column.title == title && excess > 0) {
+    for column in columns
+        .iter_mut()
+        .filter(|column| column.title == title && excess > 0)
+    {
         let words = column.cells.iter().flat_map(|cell| cell.text.split(' '));
-        let limit = words.map(text::width).fold(column.width().saturating_sub(excess), usize::max);
+        let limit = words
+            .map(text::width)
+            .fold(column.width().saturating_sub(excess), usize::max);
         for cell in &mut column.cells {
             cell.text = text::wrap(&cell.text, limit, limit).join("\n");
         }
@@ -140,16 +176,37 @@ pub(super) fn excess(columns: &[Column], width: usize) -> usize {
 }
 
 /// Writes the table. `width` is that of the screen, if the table has to fit.
-pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: Option<usize>, screen: &Screen) {
+pub(super) fn write(
+    out: &mut String,
+    columns: &[Column],
+    headers: bool,
+    width: Option<usize>,
+    screen: &Screen,
+) {
     let mut table = Layouter::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled).force_no_tty();
+    table
+        .load_style(presets::NOTHING)
+        .set_content_arrangement(ContentArrangement::Disabled)
+        .force_no_tty();
     if headers {
-        table.set_header(columns.iter().map(|column| paint(DIM, column.title, screen.colour)));
+        table.set_header(
+            columns
+                .iter()
+                .map(|column| paint(DIM, column.title, screen.colour)),
+        );
     }
-    for at in 0..columns.iter().map(|column| column.cells.len()).max().unwrap_or(0) {
+    for at in 0..columns
+        .iter()
+        .map(|column| column.cells.len())
+        .max()
+        .unwrap_or(0)
+    {
         table.add_row(columns.iter().map(|column| {
             column.cells.get(at).map_or_else(String::new, |cell| {
-                cell.text.lines().map(|line| paint(cell.style, line, screen.colour)).join("\n")
+                cell.text
+                    .lines()
+                    .map(|line| paint(cell.style, line, screen.colour))
+                    .join("\n")
             })
         }));
     }
@@ -164,11 +221,19 @@ pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: 
 }
 
 fn gap(columns: &[Column], width: Option<usize>) -> usize {
-    if width.is_some_and(|width| required_width(columns, GAP) > width) { NARROW_GAP } else { GAP }
+    if width.is_some_and(|width| required_width(columns, GAP) > width) {
+        NARROW_GAP
+    } else {
+        GAP
+    }
 }
 
 fn required_width(columns: &[Column], gap: usize) -> usize {
-    columns.iter().map(|column| column.width() + gap).sum::<usize>().saturating_sub(gap)
+    columns
+        .iter()
+        .map(|column| column.width() + gap)
+        .sum::<usize>()
+        .saturating_sub(gap)
 }
 
 #[cfg(test)]
@@ -177,8 +242,15 @@ mod tests {
 
     #[test]
     fn a_sentence_that_does_not_fit_continues_in_its_column() {
-        let column = |title, text| Column { title, rank: 0, cells: vec![Cell::new(text)] };
-        let mut columns = vec![column("ACTION", "switch over to orders-1, stop"), column("CLIENTS", "reconnect")];
+        let column = |title, text| Column {
+            title,
+            rank: 0,
+            cells: vec![Cell::new(text)],
+        };
+        let mut columns = vec![
+            column("ACTION", "switch over to orders-1, stop"),
+            column("CLIENTS", "reconnect"),
+        ];
         fit_by_wrapping(&mut columns, "ACTION", Some(26));
         let mut out = String::new();
         write(&mut out, &columns, false, Some(26), &Screen::PLAIN);

@@ -7,8 +7,8 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Makes a string from a cluster safe for a terminal.
 ///
-/// Line breaks and tabs become one space. Control characters, bidirectional overrides and zero-width characters are
-/// escaped: `\u{1b}`.
+/// Line breaks and tabs become one space. Control characters, bidirectional overrides and
+/// zero-width characters are escaped: `\u{1b}`.
 pub fn clean(text: &str) -> Cow<'_, str> {
     if !text.chars().any(|c| is_break(c) || is_unsafe_char(c)) {
         return Cow::Borrowed(text);
@@ -47,7 +47,8 @@ pub fn width(text: &str) -> usize {
     text.width()
 }
 
-/// Cuts a name to `columns`: keeps up to `start` characters, then an ellipsis, then as much of its end as fits.
+/// Cuts a name to `columns`: keeps up to `start` characters, then an ellipsis, then as much of its
+/// end as fits.
 pub(super) fn cut_after(name: &str, start: usize, columns: usize, unicode: bool) -> String {
     let length = name.chars().count();
     if length <= columns {
@@ -56,13 +57,17 @@ pub(super) fn cut_after(name: &str, start: usize, columns: usize, unicode: bool)
     let dots = if unicode { "…" } else { "..." };
     let kept = columns.saturating_sub(width(dots));
     let start = start.min(kept);
-    name.chars().take(start).chain(dots.chars()).chain(name.chars().skip(length - (kept - start))).collect()
+    name.chars()
+        .take(start)
+        .chain(dots.chars())
+        .chain(name.chars().skip(length - (kept - start)))
+        .collect()
 }
 
 /// Wraps a cleaned string at spaces: the first line has `first` columns, the others `rest`.
 ///
-/// Words and commands in backticks are never broken, even if they are longer than a line, so that they can be copied.
-/// Languages without spaces are broken between wide characters.
+/// Words and commands in backticks are never broken, even if they are longer than a line, so that
+/// they can be copied. Languages without spaces are broken between wide characters.
 pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
     for word in words(text) {
@@ -101,7 +106,8 @@ fn pieces(word: &str, max_width: usize) -> Vec<&str> {
     if width(word) <= max_width {
         return vec![word];
     }
-    word.split_inclusive(|c: char| c.width() == Some(2)).collect()
+    word.split_inclusive(|c: char| c.width() == Some(2))
+        .collect()
 }
 
 /// The rows that a line takes on a terminal with so many columns.
@@ -118,7 +124,10 @@ mod tests {
         assert_eq!(clean("plain"), "plain");
         assert_eq!(clean("a\u{1b}[31mb\u{7}"), "a\\u{1b}[31mb\\u{7}");
         assert_eq!(clean("two\r\nlines\tand\n"), "two lines and");
-        assert_eq!(clean("\u{202e}evil\u{200b}\u{9b}2J"), "\\u{202e}evil\\u{200b}\\u{9b}2J");
+        assert_eq!(
+            clean("\u{202e}evil\u{200b}\u{9b}2J"),
+            "\\u{202e}evil\\u{200b}\\u{9b}2J"
+        );
     }
 
     #[test]
@@ -130,14 +139,23 @@ mod tests {
     #[test]
     fn lines_break_at_spaces_but_not_in_long_words() {
         assert_eq!(wrap("one two three", 7, 5), ["one two", "three"]);
-        assert_eq!(wrap("a supercalifragilistic b", 5, 5), ["a", "supercalifragilistic", "b"]);
+        assert_eq!(
+            wrap("a supercalifragilistic b", 5, 5),
+            ["a", "supercalifragilistic", "b"]
+        );
         assert_eq!(wrap("", 5, 5), [""]);
-        assert_eq!(wrap("数据库已经停止了", 6, 4), ["数据库", "已经", "停止", "了"]);
+        assert_eq!(
+            wrap("数据库已经停止了", 6, 4),
+            ["数据库", "已经", "停止", "了"]
+        );
     }
 
     #[test]
     fn a_command_in_backticks_stays_on_one_line() {
-        assert_eq!(wrap("run `kubectl get pods`, then wait", 12, 12), ["run", "`kubectl get pods`,", "then wait"]);
+        assert_eq!(
+            wrap("run `kubectl get pods`, then wait", 12, 12),
+            ["run", "`kubectl get pods`,", "then wait"]
+        );
         assert_eq!(wrap("`a b` or `c d", 5, 5), ["`a b`", "or `c", "d"]);
     }
 }

@@ -64,10 +64,14 @@ impl Object for VolumeAttachment {
             meta: self.metadata.unwrap_or_default().into(),
             driver: spec.attacher,
             node: spec.node_name.into(),
-            volume: non_empty(spec.source.unwrap_or_default().persistent_volume_name).map(Into::into),
+            volume: non_empty(spec.source.unwrap_or_default().persistent_volume_name)
+                .map(Into::into),
             attached: status.attached,
             // A detach error is newer than an attach error: the volume was attached before.
-            problem: status.detach_error.or(status.attach_error).map(|problem| problem.message),
+            problem: status
+                .detach_error
+                .or(status.attach_error)
+                .map(|problem| problem.message),
         });
     }
 }
@@ -119,6 +123,9 @@ impl Object for CsiNode {
 impl From<CsiDriver> for model::CsiDriver {
     fn from(raw: CsiDriver) -> Self {
         let count = raw.allocatable.and_then(|allocatable| allocatable.count);
-        Self { name: raw.name, limit: count.and_then(|count| u32::try_from(count).ok()) }
+        Self {
+            name: raw.name,
+            limit: count.and_then(|count| u32::try_from(count).ok()),
+        }
     }
 }

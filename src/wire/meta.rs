@@ -58,7 +58,10 @@ impl ObjectMeta {
     pub(super) fn into_annotated(mut self) -> model::Meta {
         let mut annotations = std::mem::take(&mut self.annotations);
         annotations.remove(LAST_APPLIED);
-        model::Meta { annotations, ..self.into() }
+        model::Meta {
+            annotations,
+            ..self.into()
+        }
     }
 }
 
@@ -113,13 +116,20 @@ pub(super) struct Requirement {
 
 impl From<LabelSelector> for model::Selector {
     fn from(raw: LabelSelector) -> Self {
-        Self { labels: raw.match_labels, expressions: convert_all(raw.match_expressions) }
+        Self {
+            labels: raw.match_labels,
+            expressions: convert_all(raw.match_expressions),
+        }
     }
 }
 
 impl From<Requirement> for model::Requirement {
     fn from(raw: Requirement) -> Self {
-        Self { key: raw.key, operator: raw.operator, values: convert_all(raw.values) }
+        Self {
+            key: raw.key,
+            operator: raw.operator,
+            values: convert_all(raw.values),
+        }
     }
 }
 
@@ -143,7 +153,10 @@ pub(super) struct Condition {
 impl Condition {
     /// Whether the condition has information beyond `True`.
     pub(super) fn is_informative(&self) -> bool {
-        self.kind == "Ready" || self.status != "True" || !self.reason.is_empty() || !self.message.is_empty()
+        self.kind == "Ready"
+            || self.status != "True"
+            || !self.reason.is_empty()
+            || !self.message.is_empty()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Decodes Kubernetes objects, but only the fields that this program uses.
 //!
-//! Each struct decodes from protobuf (the fastest format of the API server), JSON and YAML, and is converted to the model immediately.
-//! Skipping all other fields, and holding only one page, keeps thousands of objects cheap. The field numbers are those of the
-//! `generated.proto` files of k8s.io/api and k8s.io/apimachinery; they never change within an API version.
+//! Each struct decodes from protobuf (the fastest format of the API server), JSON and YAML, and is
+//! converted to the model immediately. Skipping all other fields, and holding only one page, keeps
+//! thousands of objects cheap. The field numbers are those of the `generated.proto` files of
+//! k8s.io/api and k8s.io/apimachinery; they never change within an API version.
 
 mod attachment;
 mod meta;
@@ -53,8 +54,8 @@ fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Collects elements without spare capacity, which in ten thousand objects would take a third of all memory. A vector that is
-/// shrunk instead leaves a hole that the allocator rarely fills.
+/// Collects elements without spare capacity, which in ten thousand objects would take a third of
+/// all memory. A vector that is shrunk instead leaves a hole that the allocator rarely fills.
 fn exact<T>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut items: Vec<T> = items.collect();
     if items.len() == items.capacity() {
@@ -94,7 +95,8 @@ struct Envelope {
     raw: Bytes,
 }
 
-/// A list of any kind: the field numbers are the same. Items are decoded later, so that a damaged one does not affect the others.
+/// A list of any kind: the field numbers are the same. Items are decoded later, so that a damaged
+/// one does not affect the others.
 #[derive(Clone, PartialEq, Message)]
 struct List {
     #[prost(message, optional, tag = "1")]
@@ -136,23 +138,39 @@ fn unwrap_envelope(mut body: Bytes) -> Result<Bytes, Malformed> {
 /// If the page cannot be decoded.
 pub(crate) fn open_protobuf_page(body: Bytes) -> Result<(Vec<Bytes>, Option<String>), Malformed> {
     let list = List::decode(unwrap_envelope(body)?)?;
-    Ok((list.items, list.metadata.and_then(|metadata| non_empty(metadata.continue_token))))
+    Ok((
+        list.items,
+        list.metadata
+            .and_then(|metadata| non_empty(metadata.continue_token)),
+    ))
 }
 
 /// Decodes one item of a page into the snapshot.
 ///
 /// # Errors
 /// If the item cannot be decoded. Its list is then incomplete, which is a gap in the snapshot.
-pub(crate) fn read_protobuf<T: Object>(item: Bytes, snapshot: &mut Snapshot) -> Result<(), Malformed> {
+pub(crate) fn read_protobuf<T: Object>(
+    item: Bytes,
+    snapshot: &mut Snapshot,
+) -> Result<(), Malformed> {
     store(T::decode(item).map_err(Malformed::Protobuf), snapshot)
 }
 
-fn store<T: Object>(object: Result<T, Malformed>, snapshot: &mut Snapshot) -> Result<(), Malformed> {
+fn store<T: Object>(
+    object: Result<T, Malformed>,
+    snapshot: &mut Snapshot,
+) -> Result<(), Malformed> {
     let missing = |error: &Malformed| {
         let why = format!("the list has an invalid object: {error}");
-        snapshot.record_gap(Gap { resource: T::RESOURCE, why, attempted: true });
+        snapshot.record_gap(Gap {
+            resource: T::RESOURCE,
+            why,
+            attempted: true,
+        });
     };
-    object.inspect_err(missing).map(|object| object.store(snapshot))
+    object
+        .inspect_err(missing)
+        .map(|object| object.store(snapshot))
 }
 
 /// Decodes an error of the API server, from protobuf or JSON.
@@ -166,10 +184,17 @@ pub(crate) fn read_status(body: &Bytes) -> Option<Status> {
 /// Decodes one JSON object into the snapshot.
 ///
 /// # Errors
-/// If a field has a different type than in the Kubernetes API. Its list is then incomplete, which is a gap in the snapshot.
-pub(crate) fn read_json<T: Object>(mut object: Value, snapshot: &mut Snapshot) -> Result<(), Malformed> {
+/// If a field has a different type than in the Kubernetes API. Its list is then incomplete, which
+/// is a gap in the snapshot.
+pub(crate) fn read_json<T: Object>(
+    mut object: Value,
+    snapshot: &mut Snapshot,
+) -> Result<(), Malformed> {
     drop_nulls(&mut object);
-    store(T::deserialize(object).map_err(|error| Malformed::Field(error.to_string())), snapshot)
+    store(
+        T::deserialize(object).map_err(|error| Malformed::Field(error.to_string())),
+        snapshot,
+    )
 }
 
 /// Removes `null` fields: in the API they mean the same as missing ones.
@@ -184,12 +209,19 @@ fn drop_nulls(value: &mut Value) {
     }
 }
 
-/// Decodes a JSON object of any kind into the snapshot; `None` if the kind is not part of a snapshot.
+/// Decodes a JSON object of any kind into the snapshot; `None` if the kind is not part of a
+/// snapshot.
 ///
 /// # Errors
 /// If a field has a different type than in the Kubernetes API.
 pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<(), Malformed>> {
-    let text = |field: &str| object.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let text = |field: &str| {
+        object
+            .get(field)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let api_version = text("apiVersion");
     let group = api_version.split_once('/').map_or("", |(group, _)| group);
     Some(match (group, text("kind").as_str()) {

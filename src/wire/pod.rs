@@ -142,7 +142,8 @@ struct Port {
     container_port: i32,
 }
 
-/// An environment variable. Its value may be a password: it is never written, and only that of `PGDATA` is kept.
+/// An environment variable. Its value may be a password: it is never written, and only that of
+/// `PGDATA` is kept.
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct EnvName {
@@ -263,16 +264,26 @@ impl From<Pod> for model::Pod {
         let metadata = raw.metadata.unwrap_or_default();
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
-        let read = |list: Vec<ContainerStatus>, init| list.into_iter().map(move |status| container_state(status, init));
+        let read = |list: Vec<ContainerStatus>, init| {
+            list.into_iter()
+                .map(move |status| container_state(status, init))
+        };
         Self {
             node: super::non_empty(spec.node_name).map(Into::into),
             phase: status.phase,
             reason: status.reason,
             message: status.message,
-            conditions: exact(status.conditions.into_iter().filter(Condition::is_informative).map(Into::into)),
+            conditions: exact(
+                status
+                    .conditions
+                    .into_iter()
+                    .filter(Condition::is_informative)
+                    .map(Into::into),
+            ),
             containers: convert_all(spec.containers),
             container_states: exact(
-                read(status.init_container_statuses, true).chain(read(status.container_statuses, false)),
+                read(status.init_container_statuses, true)
+                    .chain(read(status.container_statuses, false)),
             ),
             claims: exact(spec.volumes.into_iter().filter_map(claim_of)),
             service_names: Vec::new(),
@@ -292,7 +303,10 @@ impl PodSpec {
 }
 
 fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
-    Some((volume.name, volume.source?.persistent_volume_claim?.claim_name.into()))
+    Some((
+        volume.name,
+        volume.source?.persistent_volume_claim?.claim_name.into(),
+    ))
 }
 
 fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
@@ -303,9 +317,23 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
         at: terminated.finished_at.and_then(Time::timestamp),
     };
     let now = match raw.state.unwrap_or_default() {
-        State { terminated: Some(end), .. } => Phase::Ended(ended(end)),
-        State { running: Some(running), .. } => Phase::Running { since: running.started_at.and_then(Time::timestamp) },
-        State { waiting: Some(waiting), .. } => Phase::Waiting { reason: waiting.reason, message: waiting.message },
+        State {
+            terminated: Some(end),
+            ..
+        } => Phase::Ended(ended(end)),
+        State {
+            running: Some(running),
+            ..
+        } => Phase::Running {
+            since: running.started_at.and_then(Time::timestamp),
+        },
+        State {
+            waiting: Some(waiting),
+            ..
+        } => Phase::Waiting {
+            reason: waiting.reason,
+            message: waiting.message,
+        },
         State { .. } => Phase::Unknown,
     };
     model::ContainerState {
@@ -322,38 +350,77 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
 impl From<Container> for model::ContainerSpec {
     fn from(raw: Container) -> Self {
         // Start scripts of Galera have their option for the first start.
-        let is_forcing =
-            |word: &String| word.contains("-force-new-cluster") || word.replace('_', "-") == "--wsrep-new-cluster";
-        let variable =
-            raw.env.iter().find(|variable| variable.name == "PGDATA").map(|variable| variable.value.as_str());
-        let words = || raw.command.iter().chain(&raw.args).flat_map(|text| text.split_whitespace());
+        let is_forcing = |word: &String| {
+            word.contains("-force-new-cluster") || word.replace('_', "-") == "--wsrep-new-cluster"
+        };
+        let variable = raw
+            .env
+            .iter()
+            .find(|variable| variable.name == "PGDATA")
+            .map(|variable| variable.value.as_str());
+        let words = || {
+            raw.command
+                .iter()
+                .chain(&raw.args)
+                .flat_map(|text| text.split_whitespace())
+        };
         let option = || {
             let separate = || words().skip_while(|word| *word != "--data-dir").nth(1);
-            let joined = words().find_map(|word| word.strip_prefix("--datadir=").or(word.strip_prefix("--data-dir=")));
+            let joined = words().find_map(|word| {
+                word.strip_prefix("--datadir=")
+                    .or(word.strip_prefix("--data-dir="))
+            });
             Some(joined.or_else(separate)?.trim_matches(['"', '\'']))
         };
         let sub_path = |mount: &Mount| {
-            Some((mount.path.clone(), super::non_empty(format!("{}{}", mount.sub_path, mount.sub_path_expr))?))
+            Some((
+                mount.path.clone(),
+                super::non_empty(format!("{}{}", mount.sub_path, mount.sub_path_expr))?,
+            ))
         };
-        let probe = raw.readiness_probe.as_ref().and_then(|probe| probe.handler.as_ref()?.exec.as_ref());
+        let probe = raw
+            .readiness_probe
+            .as_ref()
+            .and_then(|probe| probe.handler.as_ref()?.exec.as_ref());
         let probe = probe.map(|exec| exec.command.join(" ")).unwrap_or_default();
         Self {
             is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
             data_directory: variable.or_else(option).map(str::to_owned),
-            peer_options: words().filter_map(|word| word.strip_prefix("--peer-")).map(str::to_owned).collect(),
+            peer_options: words()
+                .filter_map(|word| word.strip_prefix("--peer-"))
+                .map(str::to_owned)
+                .collect(),
             sub_paths: raw.volume_mounts.iter().filter_map(sub_path).collect(),
             forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
-                || raw.env.iter().any(|variable| variable.name.ends_with("_NEW_CLUSTER")),
-            requests: raw.resources.as_ref().map(|all| amounts(&all.requests)).unwrap_or_default(),
-            limits: raw.resources.as_ref().map(|all| amounts(&all.limits)).unwrap_or_default(),
+                || raw
+                    .env
+                    .iter()
+                    .any(|variable| variable.name.ends_with("_NEW_CLUSTER")),
+            requests: raw
+                .resources
+                .as_ref()
+                .map(|all| amounts(&all.requests))
+                .unwrap_or_default(),
+            limits: raw
+                .resources
+                .as_ref()
+                .map(|all| amounts(&all.limits))
+                .unwrap_or_default(),
             name: raw.name.into(),
             image: raw.image,
-            ports: raw.ports.iter().filter_map(|port| u16::try_from(port.container_port).ok()).collect(),
+            ports: raw
+                .ports
+                .iter()
+                .filter_map(|port| u16::try_from(port.container_port).ok())
+                .collect(),
             env_names: convert_all(raw.env),
             mounts: convert_all(raw.volume_mounts),
             readiness_probe: raw.readiness_probe.is_some(),
             uses_image_entrypoint: raw.command.is_empty()
-                && !raw.args.first().is_some_and(|first| model::is_other_program(first)),
+                && !raw
+                    .args
+                    .first()
+                    .is_some_and(|first| model::is_other_program(first)),
         }
     }
 }
@@ -378,23 +445,46 @@ pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> m
         labels: meta.labels,
         annotations: meta.annotations,
         containers: convert_all(spec.containers),
-        init_mounts: spec.init_containers.iter().flat_map(writable_mounts).collect(),
-        scheduling: scheduling_rules(spec.tolerations, spec.node_selector, spec.affinity, spec.node_name),
-        ephemeral_volumes: spec.volumes.into_iter().filter_map(ephemeral_volume).collect(),
+        init_mounts: spec
+            .init_containers
+            .iter()
+            .flat_map(writable_mounts)
+            .collect(),
+        scheduling: scheduling_rules(
+            spec.tolerations,
+            spec.node_selector,
+            spec.affinity,
+            spec.node_name,
+        ),
+        ephemeral_volumes: spec
+            .volumes
+            .into_iter()
+            .filter_map(ephemeral_volume)
+            .collect(),
         grace_seconds: spec.termination_grace_period_seconds,
     }
 }
 
 fn writable_mounts(init: &InitContainer) -> impl Iterator<Item = (model::ContainerName, String)> {
-    let writable = init.volume_mounts.iter().filter(|mount| !mount.read_only && init.restart_policy != "Always");
+    let writable = init
+        .volume_mounts
+        .iter()
+        .filter(|mount| !mount.read_only && init.restart_policy != "Always");
     writable.map(|mount| (init.name.as_str().into(), mount.name.clone()))
 }
 
 fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {
     let kind = match volume.source? {
-        VolumeSource { empty_dir: Some(_), .. } => EphemeralKind::EmptyDir,
-        VolumeSource { host_path: Some(_), .. } => EphemeralKind::HostPath,
+        VolumeSource {
+            empty_dir: Some(_), ..
+        } => EphemeralKind::EmptyDir,
+        VolumeSource {
+            host_path: Some(_), ..
+        } => EphemeralKind::HostPath,
         VolumeSource { .. } => return None,
     };
-    Some(EphemeralVolume { name: volume.name, kind })
+    Some(EphemeralVolume {
+        name: volume.name,
+        kind,
+    })
 }

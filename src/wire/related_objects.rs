@@ -57,14 +57,28 @@ impl Object for Node {
         let spec = self.spec.unwrap_or_default();
         snapshot.nodes.push(model::Node {
             meta: self.metadata.unwrap_or_default().into(),
-            allocatable: self.status.as_ref().map(|status| amounts(&status.allocatable)).unwrap_or_default(),
+            allocatable: self
+                .status
+                .as_ref()
+                .map(|status| amounts(&status.allocatable))
+                .unwrap_or_default(),
             unschedulable: spec.unschedulable,
             taints: spec
                 .taints
                 .into_iter()
-                .map(|taint| model::Taint { key: taint.key, value: taint.value, effect: taint.effect })
+                .map(|taint| model::Taint {
+                    key: taint.key,
+                    value: taint.value,
+                    effect: taint.effect,
+                })
                 .collect(),
-            conditions: self.status.unwrap_or_default().conditions.into_iter().map(Into::into).collect(),
+            conditions: self
+                .status
+                .unwrap_or_default()
+                .conditions
+                .into_iter()
+                .map(Into::into)
+                .collect(),
         });
     }
 }
@@ -123,7 +137,8 @@ impl Object for Pdb {
             selector: spec.selector.map(Into::into).unwrap_or_default(),
             min_available: spec.min_available.map(|value| value.to_text()),
             max_unavailable: spec.max_unavailable.map(|value| value.to_text()),
-            always_evicts_unready: spec.unhealthy_pod_eviction_policy.as_deref() == Some("AlwaysAllow"),
+            always_evicts_unready: spec.unhealthy_pod_eviction_policy.as_deref()
+                == Some("AlwaysAllow"),
             disruptions_allowed: status.disruptions_allowed,
             current_healthy: status.current_healthy,
             desired_healthy: status.desired_healthy,
@@ -274,33 +289,57 @@ impl Object for EndpointSlice {
             return;
         };
         let written = manual_address_list(&metadata);
-        // Only endpoints with a host name give a pod its DNS name; behind Deployments there are many without one.
+        // Only endpoints with a host name give a pod its DNS name; behind Deployments there are
+        // many without one.
         let is_relevant = |endpoint: &Endpoint| endpoint.hostname.is_some() || written.is_some();
-        snapshot.endpoints.extend(self.endpoints.into_iter().filter(is_relevant).map(|endpoint| model::Endpoint {
-            namespace: metadata.namespace.as_str().into(),
-            service: service.clone(),
-            hostname: endpoint.hostname,
-            pod: endpoint.target_ref.filter(|target| target.kind == "Pod").map(|target| target.name.into()),
-            addresses: super::convert_all(endpoint.addresses),
-            // In the API, a missing condition means ready.
-            ready: endpoint.conditions.and_then(|conditions| conditions.ready).unwrap_or(true),
-            written: written.clone(),
-        }));
+        snapshot.endpoints.extend(
+            self.endpoints
+                .into_iter()
+                .filter(is_relevant)
+                .map(|endpoint| model::Endpoint {
+                    namespace: metadata.namespace.as_str().into(),
+                    service: service.clone(),
+                    hostname: endpoint.hostname,
+                    pod: endpoint
+                        .target_ref
+                        .filter(|target| target.kind == "Pod")
+                        .map(|target| target.name.into()),
+                    addresses: super::convert_all(endpoint.addresses),
+                    // In the API, a missing condition means ready.
+                    ready: endpoint
+                        .conditions
+                        .and_then(|conditions| conditions.ready)
+                        .unwrap_or(true),
+                    written: written.clone(),
+                }),
+        );
     }
 }
 
-/// The manually maintained object with the addresses of a slice; `None` if they come from a selector.
+/// The manually maintained object with the addresses of a slice; `None` if they come from a
+/// selector.
 fn manual_address_list(slice: &ObjectMeta) -> Option<AddressList> {
     match slice.labels.get(MANAGER_LABEL).map(String::as_str) {
         Some("endpointslice-controller.k8s.io") => None,
         Some("endpointslicemirroring-controller.k8s.io") => {
-            let owner = slice.owner_references.iter().find(|owner| owner.kind == "Endpoints")?;
+            let owner = slice
+                .owner_references
+                .iter()
+                .find(|owner| owner.kind == "Endpoints")?;
             let (name, uid) = (owner.name.clone(), owner.uid.as_str().into());
-            Some(AddressList { kind: AddressListKind::Endpoints, name, uid })
+            Some(AddressList {
+                kind: AddressListKind::Endpoints,
+                name,
+                uid,
+            })
         }
         Some(_) | None => {
             let (name, uid) = (slice.name.clone(), slice.uid.as_str().into());
-            Some(AddressList { kind: AddressListKind::EndpointSlice, name, uid })
+            Some(AddressList {
+                kind: AddressListKind::EndpointSlice,
+                name,
+                uid,
+            })
         }
     }
 }
@@ -347,14 +386,21 @@ impl Object for Event {
 
     fn store(self, snapshot: &mut Snapshot) {
         let object = self.involved_object.unwrap_or_default();
-        let last_seen =
-            [self.series.and_then(|series| series.last_observed_time), self.last_timestamp, self.event_time]
-                .into_iter()
-                .flatten()
-                .find_map(Time::timestamp);
+        let last_seen = [
+            self.series.and_then(|series| series.last_observed_time),
+            self.last_timestamp,
+            self.event_time,
+        ]
+        .into_iter()
+        .flatten()
+        .find_map(Time::timestamp);
         snapshot.events.push(model::Event {
             namespace: non_empty(object.namespace)
-                .unwrap_or_else(|| self.metadata.map(|metadata| metadata.namespace).unwrap_or_default())
+                .unwrap_or_else(|| {
+                    self.metadata
+                        .map(|metadata| metadata.namespace)
+                        .unwrap_or_default()
+                })
                 .into(),
             kind: object.kind,
             name: object.name,

@@ -28,9 +28,13 @@ impl Time {
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let at: Timestamp =
-            text.parse().map_err(|_| D::Error::invalid_value(Unexpected::Str(&text), &"a time as in RFC 3339"))?;
-        Ok(Self { seconds: at.as_second(), nanos: at.subsec_nanosecond() })
+        let at: Timestamp = text.parse().map_err(|_| {
+            D::Error::invalid_value(Unexpected::Str(&text), &"a time as in RFC 3339")
+        })?;
+        Ok(Self {
+            seconds: at.as_second(),
+            nanos: at.subsec_nanosecond(),
+        })
     }
 }
 
@@ -49,9 +53,14 @@ impl Quantity {
 }
 
 /// The CPU and the memory in a list of resources.
-pub(super) fn amounts(list: &std::collections::BTreeMap<String, Quantity>) -> crate::model::Amounts {
-    let millicores =
-        |cpu: &Quantity| cpu.text.strip_suffix('m').map_or_else(|| parse_bytes(&format!("{}k", cpu.text)), parse_bytes);
+pub(super) fn amounts(
+    list: &std::collections::BTreeMap<String, Quantity>,
+) -> crate::model::Amounts {
+    let millicores = |cpu: &Quantity| {
+        cpu.text
+            .strip_suffix('m')
+            .map_or_else(|| parse_bytes(&format!("{}k", cpu.text)), parse_bytes)
+    };
     crate::model::Amounts {
         millicores: list.get("cpu").and_then(millicores),
         memory_bytes: list.get("memory").and_then(Quantity::bytes),
@@ -60,14 +69,20 @@ pub(super) fn amounts(list: &std::collections::BTreeMap<String, Quantity>) -> cr
 
 impl<'de> Deserialize<'de> for Quantity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(TextOrNumber).map(|text| Self { text })
+        deserializer
+            .deserialize_any(TextOrNumber)
+            .map(|text| Self { text })
     }
 }
 
 /// Parses a quantity of Kubernetes to whole bytes; `None` if it is invalid or negative.
 pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
     let bytes = crate::model::parse_quantity(text)?.ceil();
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the range is checked"
+    )]
     (bytes.is_finite() && (0.0..18e18).contains(&bytes)).then_some(bytes as u64)
 }
 
@@ -85,13 +100,21 @@ pub(super) struct IntOrString {
 impl IntOrString {
     /// Formats it as in the object.
     pub(super) fn to_text(&self) -> String {
-        if self.is_text == 0 { self.number.to_string() } else { self.text.clone() }
+        if self.is_text == 0 {
+            self.number.to_string()
+        } else {
+            self.text.clone()
+        }
     }
 }
 
 impl<'de> Deserialize<'de> for IntOrString {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(TextOrNumber).map(|text| Self { is_text: 1, number: 0, text })
+        deserializer.deserialize_any(TextOrNumber).map(|text| Self {
+            is_text: 1,
+            number: 0,
+            text,
+        })
     }
 }
 
@@ -150,6 +173,14 @@ mod tests {
         let read = |json: &str| serde_json::from_str::<IntOrString>(json).unwrap().to_text();
         assert_eq!(read("1"), "1");
         assert_eq!(read("\"25%\""), "25%");
-        assert_eq!(IntOrString { is_text: 0, number: 2, text: String::new() }.to_text(), "2");
+        assert_eq!(
+            IntOrString {
+                is_text: 0,
+                number: 2,
+                text: String::new()
+            }
+            .to_text(),
+            "2"
+        );
     }
 }

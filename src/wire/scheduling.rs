@@ -65,12 +65,19 @@ struct AffinityTerm {
 }
 
 impl AffinityTerm {
-    /// Converts a term about the pod's own namespace; `None` if it is about other namespaces, or uses more than a label selector.
+    /// Converts a term about the pod's own namespace; `None` if it is about other namespaces, or
+    /// uses more than a label selector.
     fn into_same_namespace_term(self) -> Option<model::AntiAffinityTerm> {
         let elsewhere = !self.namespaces.is_empty() || self.namespace_selector.is_some();
-        let uses_label_keys = !self.match_label_keys.is_empty() || !self.mismatch_label_keys.is_empty();
-        let selector = self.label_selector.filter(|_| !elsewhere && !uses_label_keys)?;
-        Some(model::AntiAffinityTerm { from: selector.into(), topology: self.topology_key })
+        let uses_label_keys =
+            !self.match_label_keys.is_empty() || !self.mismatch_label_keys.is_empty();
+        let selector = self
+            .label_selector
+            .filter(|_| !elsewhere && !uses_label_keys)?;
+        Some(model::AntiAffinityTerm {
+            from: selector.into(),
+            topology: self.topology_key,
+        })
     }
 }
 
@@ -81,20 +88,33 @@ pub(super) fn scheduling_rules(
     affinity: Option<Affinity>,
     node_name: String,
 ) -> model::SchedulingRules {
-    let Affinity { node_affinity, pod_anti_affinity } = affinity.unwrap_or_default();
-    let required = node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
+    let Affinity {
+        node_affinity,
+        pod_anti_affinity,
+    } = affinity.unwrap_or_default();
+    let required = node_affinity
+        .and_then(|affinity| affinity.required)
+        .unwrap_or_default();
     let anti_affinity_terms = pod_anti_affinity.unwrap_or_default().required;
     model::SchedulingRules {
         tolerations: convert_all(tolerations),
         labels,
         node_name: super::non_empty(node_name),
         terms: required.terms(),
-        anti_affinity: anti_affinity_terms.into_iter().filter_map(AffinityTerm::into_same_namespace_term).collect(),
+        anti_affinity: anti_affinity_terms
+            .into_iter()
+            .filter_map(AffinityTerm::into_same_namespace_term)
+            .collect(),
     }
 }
 
 impl From<Toleration> for model::Toleration {
     fn from(raw: Toleration) -> Self {
-        Self { key: raw.key, operator: raw.operator, value: raw.value, effect: raw.effect }
+        Self {
+            key: raw.key,
+            operator: raw.operator,
+            value: raw.value,
+            effect: raw.effect,
+        }
     }
 }

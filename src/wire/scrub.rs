@@ -1,4 +1,5 @@
-//! Reduces objects to what a snapshot may contain: the fields that this program reads, without free text that may quote a secret.
+//! Reduces objects to what a snapshot may contain: the fields that this program reads, without free
+//! text that may quote a secret.
 
 use serde_json::{Map, Value, json};
 
@@ -27,12 +28,14 @@ const HOOKS: &str = "kubectl-stateful.io/hook-";
 /// Replaces a command.
 const REMOVED: &str = "(removed)";
 
-/// Keeps only the fields that `T` declares. An object that cannot be decoded is reduced to its name and a field of the wrong type, so
-/// that it is still known to be invalid.
+/// Keeps only the fields that `T` declares. An object that cannot be decoded is reduced to its name
+/// and a field of the wrong type, so that it is still known to be invalid.
 pub(crate) fn scrub<T: Object>(mut object: Value) -> Value {
     super::drop_nulls(&mut object);
     let invalid = json!({"metadata": {"name": 0, "namespace": 0, "ownerReferences": [{"uid": 0}]}});
-    let decoded = T::deserialize(&object).ok().and_then(|decoded| serde_json::to_value(decoded).ok());
+    let decoded = T::deserialize(&object)
+        .ok()
+        .and_then(|decoded| serde_json::to_value(decoded).ok());
     let is_valid = decoded.is_some();
     let mut declared = decoded.unwrap_or(invalid);
     (declared["apiVersion"], declared["kind"]) = (Value::Null, Value::Null);
@@ -48,12 +51,19 @@ fn keep_declared(value: &mut Value, declared: &Value) {
     match (value, declared) {
         // Only a scalar is decoded from a value that is not an object.
         (Value::Object(fields), _) => {
-            fields
-                .retain(|name, field| declared.get(name).inspect(|declared| keep_declared(field, declared)).is_some());
+            fields.retain(|name, field| {
+                declared
+                    .get(name)
+                    .inspect(|declared| keep_declared(field, declared))
+                    .is_some()
+            });
         }
         (Value::Array(items), Value::Array(declared)) => {
             items.truncate(declared.len());
-            items.iter_mut().zip(declared).for_each(|(item, declared)| keep_declared(item, declared));
+            items
+                .iter_mut()
+                .zip(declared)
+                .for_each(|(item, declared)| keep_declared(item, declared));
         }
         (Value::Array(items), _) => items.clear(),
         (_, _) => {}
@@ -64,19 +74,29 @@ fn keep_declared(value: &mut Value, declared: &Value) {
 fn remove_free_text(value: &mut Value, parent: &str) {
     match value {
         Value::Object(fields) if parent == "annotations" => keep_known_annotations(fields),
-        Value::Object(_) if ["labels", "matchLabels", "nodeSelector", "selector"].contains(&parent) => {}
+        Value::Object(_)
+            if ["labels", "matchLabels", "nodeSelector", "selector"].contains(&parent) => {}
         Value::Object(fields) => {
             // The output of containers, and errors of the runtime that quote their commands.
             if ["status", "terminated", "waiting"].contains(&parent) {
                 fields.remove("message");
             }
-            if fields.remove("args").is_some_and(|args| args[0].as_str().is_some_and(is_other_program)) {
+            if fields
+                .remove("args")
+                .is_some_and(|args| args[0].as_str().is_some_and(is_other_program))
+            {
                 fields.insert("args".to_owned(), json!([REMOVED]));
             }
-            fields.iter_mut().for_each(|(name, field)| remove_free_text(field, name));
+            fields
+                .iter_mut()
+                .for_each(|(name, field)| remove_free_text(field, name));
         }
-        Value::Array(words) if parent == "command" => *words = words.iter().take(1).map(|_| json!(REMOVED)).collect(),
-        Value::Array(items) => items.iter_mut().for_each(|item| remove_free_text(item, parent)),
+        Value::Array(words) if parent == "command" => {
+            *words = words.iter().take(1).map(|_| json!(REMOVED)).collect()
+        }
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| remove_free_text(item, parent)),
         Value::String(text) if parent == "message" => *text = without_values(text),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
@@ -84,15 +104,23 @@ fn remove_free_text(value: &mut Value, parent: &str) {
 
 fn keep_known_annotations(annotations: &mut Map<String, Value>) {
     annotations.retain(|key, _| ANNOTATIONS.contains(&key.as_str()) || key.starts_with(HOOKS));
-    for (_, command) in annotations.iter_mut().filter(|(key, _)| key.starts_with(HOOKS)) {
+    for (_, command) in annotations
+        .iter_mut()
+        .filter(|(key, _)| key.starts_with(HOOKS))
+    {
         *command = json!([REMOVED]).to_string().into();
     }
 }
 
 /// Removes URLs and assignments from a message of the scheduler, a kubelet or a storage driver.
 fn without_values(message: &str) -> String {
-    let has_value = |word: &str| word.contains("://") || word.contains('@') || word.len() > 1 && word.contains('=');
-    let words: Vec<&str> = message.split(' ').map(|word| if has_value(word) { REMOVED } else { word }).collect();
+    let has_value = |word: &str| {
+        word.contains("://") || word.contains('@') || word.len() > 1 && word.contains('=')
+    };
+    let words: Vec<&str> = message
+        .split(' ')
+        .map(|word| if has_value(word) { REMOVED } else { word })
+        .collect();
     words.join(" ")
 }
 
@@ -103,15 +131,23 @@ mod tests {
 
     #[test]
     fn an_invalid_object_stays_invalid_without_its_content() {
-        let pod = json!({"kind": "Pod", "metadata": {"name": "db-0"}, "spec": {"containers": "hunter2"}});
+        let pod =
+            json!({"kind": "Pod", "metadata": {"name": "db-0"}, "spec": {"containers": "hunter2"}});
         let scrubbed = scrub::<Pod>(pod);
-        assert!(!scrubbed.to_string().contains("hunter2") && scrubbed["metadata"]["name"] == "db-0", "{scrubbed}");
+        assert!(
+            !scrubbed.to_string().contains("hunter2") && scrubbed["metadata"]["name"] == "db-0",
+            "{scrubbed}"
+        );
         assert!(serde_json::from_value::<Pod>(scrubbed).is_err());
     }
 
     #[test]
     fn messages_of_controllers_lose_urls_and_assignments() {
-        let message = "rpc error: code = Internal: mount -o password=hunter2 https://u:hunter2@nas failed";
-        assert_eq!(without_values(message), "rpc error: code = Internal: mount -o (removed) (removed) failed");
+        let message =
+            "rpc error: code = Internal: mount -o password=hunter2 https://u:hunter2@nas failed";
+        assert_eq!(
+            without_values(message),
+            "rpc error: code = Internal: mount -o (removed) (removed) failed"
+        );
     }
 }

@@ -67,9 +67,14 @@ impl ClaimStatus {
     fn resize_status(&self, requested: Option<u64>) -> Option<ResizeStatus> {
         let word = self.allocated_resource_statuses.get(STORAGE)?;
         // After a new request, the status is that of the earlier one until the resizer has seen it.
-        let is_current = storage_bytes(&self.allocated_resources).is_none_or(|bytes| Some(bytes) == requested);
+        let is_current =
+            storage_bytes(&self.allocated_resources).is_none_or(|bytes| Some(bytes) == requested);
         let has_failed = word.ends_with("Infeasible") || word.ends_with("Failed");
-        Some(if has_failed && is_current { ResizeStatus::Infeasible } else { ResizeStatus::Unfinished })
+        Some(if has_failed && is_current {
+            ResizeStatus::Infeasible
+        } else {
+            ResizeStatus::Unfinished
+        })
     }
 }
 
@@ -90,15 +95,26 @@ impl From<Claim> for model::Claim {
     fn from(raw: Claim) -> Self {
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
-        let requested_bytes = spec.resources.and_then(|resources| storage_bytes(&resources.requests));
+        let requested_bytes = spec
+            .resources
+            .and_then(|resources| storage_bytes(&resources.requests));
         let metadata = raw.metadata.unwrap_or_default();
         // The age of a PVC stands for that of its data.
-        let data_since = metadata.annotations.get(model::DATA_SINCE_ANNOTATION).and_then(|time| time.parse().ok());
-        let position = metadata.annotations.get(model::POSITION_ANNOTATION).cloned();
+        let data_since = metadata
+            .annotations
+            .get(model::DATA_SINCE_ANNOTATION)
+            .and_then(|time| time.parse().ok());
+        let position = metadata
+            .annotations
+            .get(model::POSITION_ANNOTATION)
+            .cloned();
         let meta: model::Meta = metadata.into();
         Self {
             position,
-            meta: model::Meta { created: data_since.or(meta.created), ..meta },
+            meta: model::Meta {
+                created: data_since.or(meta.created),
+                ..meta
+            },
             is_exchanged: data_since.is_some(),
             resize_status: status.resize_status(requested_bytes),
             phase: status.phase,
@@ -119,7 +135,9 @@ impl From<Claim> for model::ClaimTemplate {
         Self {
             name: raw.metadata.unwrap_or_default().name,
             class: spec.storage_class_name,
-            size_bytes: spec.resources.and_then(|resources| storage_bytes(&resources.requests)),
+            size_bytes: spec
+                .resources
+                .and_then(|resources| storage_bytes(&resources.requests)),
             access_modes: convert_all(spec.access_modes),
             volume_mode: spec.volume_mode,
             has_source: spec.data_source.is_some() || spec.data_source_ref.is_some(),
@@ -184,7 +202,9 @@ impl Source {
         match self {
             Self { csi: Some(csi), .. } => csi.driver,
             Self { local: Some(_), .. } => "local".to_owned(),
-            Self { host_path: Some(_), .. } => "hostPath".to_owned(),
+            Self {
+                host_path: Some(_), ..
+            } => "hostPath".to_owned(),
             Self { nfs: Some(_), .. } => "nfs".to_owned(),
             Self { .. } => "other".to_owned(),
         }
@@ -238,9 +258,15 @@ impl From<Volume> for model::Volume {
     fn from(raw: Volume) -> Self {
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
-        let required = spec.node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
+        let required = spec
+            .node_affinity
+            .and_then(|affinity| affinity.required)
+            .unwrap_or_default();
         Self {
-            is_static: raw.metadata.as_ref().is_none_or(|meta| !meta.annotations.contains_key(model::PROVISIONED_BY)),
+            is_static: raw
+                .metadata
+                .as_ref()
+                .is_none_or(|meta| !meta.annotations.contains_key(model::PROVISIONED_BY)),
             meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
             phase_since: status.last_phase_transition_time.and_then(Time::timestamp),
@@ -269,7 +295,10 @@ impl NodeSelector {
 
 impl From<NodeTerm> for model::NodeTerm {
     fn from(raw: NodeTerm) -> Self {
-        Self { labels: convert_all(raw.match_expressions), fields: convert_all(raw.match_fields) }
+        Self {
+            labels: convert_all(raw.match_expressions),
+            fields: convert_all(raw.match_fields),
+        }
     }
 }
 

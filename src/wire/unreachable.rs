@@ -32,7 +32,10 @@ impl Object for NodeLease {
     fn store(self, snapshot: &mut Snapshot) {
         snapshot.heartbeats.push(model::Heartbeat {
             node: self.metadata.unwrap_or_default().name.into(),
-            renewed: self.spec.and_then(|spec| spec.renew_time).and_then(Time::timestamp),
+            renewed: self
+                .spec
+                .and_then(|spec| spec.renew_time)
+                .and_then(Time::timestamp),
         });
     }
 }

@@ -126,7 +126,9 @@ impl From<StatefulSet> for model::Workload {
     fn from(raw: StatefulSet) -> Self {
         let metadata = raw.metadata.unwrap_or_default();
         let spec = raw.spec.unwrap_or_default();
-        let retention = spec.persistent_volume_claim_retention_policy.unwrap_or_default();
+        let retention = spec
+            .persistent_volume_claim_retention_policy
+            .unwrap_or_default();
         let pods = spec.template.unwrap_or_default();
         let plain_claims = pods.spec.as_ref().map(PodSpec::claims).unwrap_or_default();
         Self {
@@ -147,7 +149,11 @@ impl From<StatefulSet> for model::Workload {
             when_deleted: policy(&retention.when_deleted),
             when_scaled: policy(&retention.when_scaled),
             template: template(pods.metadata, pods.spec),
-            claim_templates: spec.volume_claim_templates.into_iter().map(Into::into).collect(),
+            claim_templates: spec
+                .volume_claim_templates
+                .into_iter()
+                .map(Into::into)
+                .collect(),
             status: raw.status.unwrap_or_default().into(),
         }
     }
@@ -174,7 +180,9 @@ fn update(raw: Strategy) -> UpdateStrategy {
             let rolling = raw.rolling_update.unwrap_or_default();
             UpdateStrategy::RollingUpdate {
                 partition: count(rolling.partition),
-                max_unavailable: rolling.max_unavailable.and_then(|value| non_empty(value.to_text())),
+                max_unavailable: rolling
+                    .max_unavailable
+                    .and_then(|value| non_empty(value.to_text())),
             }
         }
         "OnDelete" => UpdateStrategy::OnDelete,

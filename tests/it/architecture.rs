@@ -16,7 +16,10 @@ impl File {
     /// The top-level module that contains the file.
     fn module(&self) -> &str {
         let inside = self.path.trim_start_matches("src/");
-        inside.split_once('/').map_or(inside, |(first, _)| first).trim_end_matches(".rs")
+        inside
+            .split_once('/')
+            .map_or(inside, |(first, _)| first)
+            .trim_end_matches(".rs")
     }
 }
 
@@ -25,7 +28,10 @@ fn root() -> PathBuf {
 }
 
 fn find(directory: &Path, extension: &str, files: &mut Vec<PathBuf>) {
-    let mut entries: Vec<PathBuf> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut entries: Vec<PathBuf> = std::fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     entries.sort();
     for entry in entries {
         if entry.is_dir() {
@@ -43,11 +49,26 @@ fn files(directory: &str) -> Vec<File> {
         .into_iter()
         .map(|path| {
             let text = std::fs::read_to_string(&path).unwrap();
-            let path = path.strip_prefix(root()).unwrap().display().to_string().replace('\\', "/");
-            let is_test = path.starts_with("tests/") || path.ends_with("/tests.rs") || path.contains("/tests/");
-            let program = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
-            let numbered = program.lines().enumerate().map(|(at, line)| (at + 1, line.to_owned()));
-            let code = numbered.filter(|(_, line)| !is_test && !line.trim_start().starts_with("//")).collect();
+            let path = path
+                .strip_prefix(root())
+                .unwrap()
+                .display()
+                .to_string()
+                .replace('\\', "/");
+            let is_test = path.starts_with("tests/")
+                || path.ends_with("/tests.rs")
+                || path.contains("/tests/");
+            let program = text
+                .split("#[cfg(test)]\nmod tests")
+                .next()
+                .unwrap_or_default();
+            let numbered = program
+                .lines()
+                .enumerate()
+                .map(|(at, line)| (at + 1, line.to_owned()));
+            let code = numbered
+                .filter(|(_, line)| !is_test && !line.trim_start().starts_with("//"))
+                .collect();
             File { path, code }
         })
         .collect()
@@ -55,9 +76,16 @@ fn files(directory: &str) -> Vec<File> {
 
 /// Lists the modules that the code refers to with `crate::`.
 fn referenced_modules(code: &str) -> BTreeSet<String> {
-    let word = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
+    let word = |text: &str| {
+        text.chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect::<String>()
+    };
     let mut found = BTreeSet::new();
-    for (_, rest) in code.match_indices("crate::").map(|(at, what)| (at, &code[at + what.len()..])) {
+    for (_, rest) in code
+        .match_indices("crate::")
+        .map(|(at, what)| (at, &code[at + what.len()..]))
+    {
         match rest.strip_prefix('{') {
             None => _ = found.insert(word(rest)),
             Some(group) => {
@@ -85,15 +113,34 @@ fn referenced_modules(code: &str) -> BTreeSet<String> {
 /// Reads the table of ARCHITECTURE.md: the level of each module and the modules that it may use.
 fn table() -> BTreeMap<String, (u32, BTreeSet<String>)> {
     let text = std::fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
-    let words = |cell: &str| -> BTreeSet<String> { cell.split('`').skip(1).step_by(2).map(str::to_owned).collect() };
+    let words = |cell: &str| -> BTreeSet<String> {
+        cell.split('`')
+            .skip(1)
+            .step_by(2)
+            .map(str::to_owned)
+            .collect()
+    };
     let mut levels: BTreeMap<String, (u32, BTreeSet<String>)> = BTreeMap::new();
     for row in text.lines().filter(|line| line.starts_with("| ")) {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let Ok(level) = cells[1].parse::<u32>() else { continue };
+        let Ok(level) = cells[1].parse::<u32>() else {
+            continue;
+        };
         let below: BTreeSet<String> = levels.keys().cloned().collect();
-        let allowed = if cells[3] == "what is below" { below.clone() } else { words(cells[3]) };
-        assert!(allowed.is_subset(&below), "ARCHITECTURE.md: level {level} may use what is not below it");
-        levels.extend(words(cells[2]).into_iter().map(|module| (module, (level, allowed.clone()))));
+        let allowed = if cells[3] == "what is below" {
+            below.clone()
+        } else {
+            words(cells[3])
+        };
+        assert!(
+            allowed.is_subset(&below),
+            "ARCHITECTURE.md: level {level} may use what is not below it"
+        );
+        levels.extend(
+            words(cells[2])
+                .into_iter()
+                .map(|module| (module, (level, allowed.clone()))),
+        );
     }
     levels
 }
@@ -126,12 +173,18 @@ fn modules_use_only_lower_levels() {
     for file in files("src") {
         let module = file.module();
         let Some((_, allowed)) = table.get(module) else {
-            offenders.push(format!("{}: ARCHITECTURE.md gives `{module}` no level", file.path));
+            offenders.push(format!(
+                "{}: ARCHITECTURE.md gives `{module}` no level",
+                file.path
+            ));
             continue;
         };
         let code: Vec<&str> = file.code.iter().map(|(_, line)| line.as_str()).collect();
         let used = referenced_modules(&code.join("\n"));
-        for other in used.iter().filter(|other| *other != module && !allowed.contains(*other)) {
+        for other in used
+            .iter()
+            .filter(|other| *other != module && !allowed.contains(*other))
+        {
             offenders.push(format!("{}: `{module}` uses `{other}`", file.path));
         }
     }
@@ -140,15 +193,24 @@ fn modules_use_only_lower_levels() {
 
 #[test]
 fn the_architecture_table_lists_exactly_the_existing_modules() {
-    let existing: BTreeSet<String> = files("src").iter().map(|file| file.module().to_owned()).collect();
+    let existing: BTreeSet<String> = files("src")
+        .iter()
+        .map(|file| file.module().to_owned())
+        .collect();
     let named: BTreeSet<String> = table().into_keys().collect();
     assert_eq!(existing, named);
 }
 
 #[test]
 fn all_forms_of_use_declarations_are_found() {
-    let code = "use crate::model::{A, B};\nuse crate::{\n    wire::{self, X},\n    cli,\n};\nlet x = crate::view::y();\npub(crate) fn z()";
-    assert_eq!(referenced_modules(code), ["cli", "model", "view", "wire"].map(str::to_owned).into());
+    let code = "use crate::model::{A, B};\n\
+                use crate::{\n    wire::{self, X},\n    cli,\n\
+                };\nlet x = crate::view::y();\n\
+                pub(crate) fn z()";
+    assert_eq!(
+        referenced_modules(code),
+        ["cli", "model", "view", "wire"].map(str::to_owned).into()
+    );
 }
 
 #[test]
@@ -164,12 +226,29 @@ fn each_dependency_is_used_in_one_module() {
         "console::",
         "anstream",
     ];
-    report(&uses_outside("ui", &terminal), "only `ui` accesses the terminal");
-    report(&uses_outside("cluster", &["kube::", "hyper_util", "tower"]), "only `cluster` uses the Kubernetes client");
-    report(&uses_outside("view", &["comfy_table"]), "only `view` renders tables");
-    report(&uses_outside("wire", &["prost::"]), "only `wire` uses protobuf");
+    report(
+        &uses_outside("ui", &terminal),
+        "only `ui` accesses the terminal",
+    );
+    report(
+        &uses_outside("cluster", &["kube::", "hyper_util", "tower"]),
+        "only `cluster` uses the Kubernetes client",
+    );
+    report(
+        &uses_outside("view", &["comfy_table"]),
+        "only `view` renders tables",
+    );
+    report(
+        &uses_outside("wire", &["prost::"]),
+        "only `wire` uses protobuf",
+    );
     // Durations are measured with tokio's clock, which tests can pause.
-    let clocks = ["Timestamp::now()", "SystemTime::now", "std::time::Instant", "std::time::{Duration, Instant}"];
+    let clocks = [
+        "Timestamp::now()",
+        "SystemTime::now",
+        "std::time::Instant",
+        "std::time::{Duration, Instant}",
+    ];
     let mut readers = uses_outside("main", &clocks);
     // It detects a suspend, during which tokio's clock stops.
     readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
@@ -186,10 +265,15 @@ fn scripts_use_neither_grep_nor_sed_nor_awk() {
     let mut offenders = Vec::new();
     for path in paths {
         let script = std::fs::read_to_string(&path).unwrap();
-        let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
-        let mut words = code.flat_map(|line| line.split(|letter: char| !letter.is_ascii_alphabetic()));
+        let code = script
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
+        let mut words =
+            code.flat_map(|line| line.split(|letter: char| !letter.is_ascii_alphabetic()));
         offenders.extend(
-            words.find(|word| ["grep", "sed", "awk"].contains(word)).map(|word| format!("{}: {word}", path.display())),
+            words
+                .find(|word| ["grep", "sed", "awk"].contains(word))
+                .map(|word| format!("{}: {word}", path.display())),
         );
     }
     report(&offenders, "use the functions of lines.sh");
@@ -199,12 +283,25 @@ fn scripts_use_neither_grep_nor_sed_nor_awk() {
 #[test]
 fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks_them() {
     let mut offenders = Vec::new();
-    for file in files("src").iter().filter(|file| matches!(file.module(), "engine" | "engines")) {
-        let code = file.code.iter().map(|(_, code)| code.as_str()).filter(|code| !code.trim_start().starts_with("//"));
+    for file in files("src")
+        .iter()
+        .filter(|file| matches!(file.module(), "engine" | "engines"))
+    {
+        let code = file
+            .code
+            .iter()
+            .map(|(_, code)| code.as_str())
+            .filter(|code| !code.trim_start().starts_with("//"));
         let code: String = code.collect();
-        let commands = code.split('`').skip(1).step_by(2).filter(|text| text.contains(' '));
+        let commands = code
+            .split('`')
+            .skip(1)
+            .step_by(2)
+            .filter(|text| text.contains(' '));
         offenders.extend(
-            commands.filter(|text| text.replace("{{", "").contains('{')).map(|text| format!("{}: {text}", file.path)),
+            commands
+                .filter(|text| text.replace("{{", "").contains('{'))
+                .map(|text| format!("{}: {text}", file.path)),
         );
     }
     report(&offenders, "build the command with `phrase::command`");

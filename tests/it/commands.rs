@@ -21,17 +21,28 @@ fn help_shows_the_command_as_kubectl_stateful() {
         &["completion", "--help"],
     ] {
         let outcome = Home::new().run(args);
-        assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "{args:?}");
+        assert_eq!(
+            (outcome.code(), outcome.stderr().as_str()),
+            (Some(0), ""),
+            "{args:?}"
+        );
         let help = outcome.stdout();
         assert!(help.contains("Usage: kubectl stateful"), "{help}");
-        let dashed = help.lines().filter(|line| line.contains("kubectl-stateful"));
-        let unexpected: Vec<&str> = dashed.filter(|line| args[0] != "completion" || line.contains("Usage")).collect();
+        let dashed = help
+            .lines()
+            .filter(|line| line.contains("kubectl-stateful"));
+        let unexpected: Vec<&str> = dashed
+            .filter(|line| args[0] != "completion" || line.contains("Usage"))
+            .collect();
         assert!(unexpected.is_empty(), "{unexpected:?}");
     }
     let outcome = Home::new().run(&["--version"]);
     assert_eq!(
         (outcome.code(), outcome.stdout()),
-        (Some(0), format!("kubectl-stateful {}\n", env!("CARGO_PKG_VERSION")))
+        (
+            Some(0),
+            format!("kubectl-stateful {}\n", env!("CARGO_PKG_VERSION"))
+        )
     );
 }
 
@@ -95,7 +106,13 @@ fn invalid_arguments() {
     ");
     let nothing = Home::new().run(&[]);
     assert_eq!(nothing.code(), Some(2));
-    assert!(nothing.stderr().contains("Usage: kubectl stateful [OPTIONS] <COMMAND>"), "{}", nothing.stderr());
+    assert!(
+        nothing
+            .stderr()
+            .contains("Usage: kubectl stateful [OPTIONS] <COMMAND>"),
+        "{}",
+        nothing.stderr()
+    );
 }
 
 #[test]
@@ -167,21 +184,38 @@ fn invalid_names() {
 
 #[test]
 fn closed_output_is_not_an_error() {
-    for args in [&["completion", "bash"][..], &["--help"], &["status", "--help"], &["__complete", ""]] {
+    for args in [
+        &["completion", "bash"][..],
+        &["--help"],
+        &["status", "--help"],
+        &["__complete", ""],
+    ] {
         let home = Home::new();
         let mut child = home.command(PROGRAM);
-        let mut child = child.args(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = child
+            .args(args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         drop(child.stdout.take());
         let output = child.wait_with_output().unwrap();
         assert_eq!(
-            (output.status.code(), String::from_utf8(output.stderr).unwrap()),
+            (
+                output.status.code(),
+                String::from_utf8(output.stderr).unwrap()
+            ),
             (Some(0), String::new()),
             "{args:?}"
         );
     }
     let outcome = Home::new();
     let mut bash = outcome.command(require_program("bash"));
-    bash.args(["-c", "set -o pipefail; \"$0\" completion bash | head -n 1", PROGRAM]);
+    bash.args([
+        "-c",
+        "set -o pipefail; \"$0\" completion bash | head -n 1",
+        PROGRAM,
+    ]);
     let outcome = outcome.finish(&mut bash);
     assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));
 }

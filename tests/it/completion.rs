@@ -1,4 +1,5 @@
-//! Shell completion: scripts, candidates, errors, and the integration with the real kubectl and bash.
+//! Shell completion: scripts, candidates, errors, and the integration with the real kubectl and
+//! bash.
 
 use std::time::Duration;
 
@@ -30,7 +31,11 @@ fn complete(home: &Home, words: &[&str]) -> Outcome {
 /// The candidates without their descriptions, and the directive.
 fn candidates(outcome: &Outcome) -> Vec<String> {
     assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));
-    outcome.stdout().lines().map(|line| line.split('\t').next().unwrap().to_owned()).collect()
+    outcome
+        .stdout()
+        .lines()
+        .map(|line| line.split('\t').next().unwrap().to_owned())
+        .collect()
 }
 
 #[track_caller]
@@ -50,7 +55,10 @@ fn scripts_in_the_repository_are_up_to_date() {
     for (shell, file) in files {
         let path = format!("{}/completions/{file}", env!("CARGO_MANIFEST_DIR"));
         let committed = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(committed == script(shell).unwrap(), "completions/{file} is out of date: run scripts/completions");
+        assert!(
+            committed == script(shell).unwrap(),
+            "completions/{file} is out of date: run scripts/completions"
+        );
     }
 }
 
@@ -58,7 +66,12 @@ fn scripts_in_the_repository_are_up_to_date() {
 #[ignore = "needs zsh, fish"]
 fn scripts_are_valid_in_their_shells() {
     let home = Home::new();
-    for (shell, extension) in [("bash", "bash"), ("zsh", "zsh"), ("fish", "fish"), ("sh", "")] {
+    for (shell, extension) in [
+        ("bash", "bash"),
+        ("zsh", "zsh"),
+        ("fish", "fish"),
+        ("sh", ""),
+    ] {
         let file = if extension.is_empty() {
             "kubectl_complete-stateful".to_owned()
         } else {
@@ -66,7 +79,11 @@ fn scripts_are_valid_in_their_shells() {
         };
         let path = format!("{}/completions/{file}", env!("CARGO_MANIFEST_DIR"));
         let outcome = home.finish(home.command(require_program(shell)).args(["-n", &path]));
-        assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "{shell} -n {file}");
+        assert_eq!(
+            (outcome.code(), outcome.stderr().as_str()),
+            (Some(0), ""),
+            "{shell} -n {file}"
+        );
     }
 }
 
@@ -99,9 +116,17 @@ fn commands_flags_and_values_are_completed() {
     assert_completes(&home, &[""], &ALL);
     assert_completes(&home, &["st"], &["status", ":4"]);
     assert_completes(&home, &["completion", "f"], &["fish", ":4"]);
-    assert_completes(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", "prometheus", ":4"]);
+    assert_completes(
+        &home,
+        &["status", "-o", ""],
+        &["wide", "json", "yaml", "name", "prometheus", ":4"],
+    );
     assert_completes(&home, &["status", "--output=j"], &["--output=json", ":4"]);
-    assert_completes(&home, &["status", "--engine", "p"], &["patroni", "postgres", ":4"]);
+    assert_completes(
+        &home,
+        &["status", "--engine", "p"],
+        &["patroni", "postgres", ":4"],
+    );
     assert_completes(&home, &["status", "--no-he"], &["--no-headers", ":4"]);
     assert_completes(&home, &["nonsense", ""], &ALL);
 }
@@ -116,11 +141,19 @@ fn names_come_from_the_cluster() {
     assert_completes(&home, &["status", "db", ""], &["cache", ":4"]);
     assert_completes(&home, &["status", "sts", "d"], &["db", ":4"]);
     assert_completes(&home, &["status", "sts/"], &["sts/cache", "sts/db", ":4"]);
-    assert_completes(&home, &["status", "statefulset/d"], &["statefulset/db", ":4"]);
+    assert_completes(
+        &home,
+        &["status", "statefulset/d"],
+        &["statefulset/db", ":4"],
+    );
     assert_completes(&home, &["status", "deploy/"], &[":4"]);
     assert_completes(&home, &["report", ""], &["cache", "db", ":4"]);
     assert_completes(&home, &["status", "-n", ""], &["bank", "shop", ":4"]);
-    assert_completes(&home, &["status", "--namespace=b"], &["--namespace=bank", ":4"]);
+    assert_completes(
+        &home,
+        &["status", "--namespace=b"],
+        &["--namespace=bank", ":4"],
+    );
     assert_completes(&home, &["-n", "b"], &["bank", ":4"]);
     assert_completes(&home, &["status", "--context", ""], &["here", ":4"]);
     assert_completes(&home, &["--cluster", ""], &["main", ":4"]);
@@ -134,9 +167,19 @@ fn only_metadata_is_requested() {
     assert_completes(&home, &["status", ""], &["cache", "db", ":4"]);
     let requests = server.requests();
     assert_eq!(requests.len(), 1);
-    assert!(requests[0].headers.iter().any(|line| line.contains("as=PartialObjectMetadataList")), "{requests:?}");
+    assert!(
+        requests[0]
+            .headers
+            .iter()
+            .any(|line| line.contains("as=PartialObjectMetadataList")),
+        "{requests:?}"
+    );
     assert_completes(&home, &["status", "--no-probe", "--fr"], &["--from", ":4"]);
-    assert_eq!(server.requests().len(), 1, "completing a flag needs no names");
+    assert_eq!(
+        server.requests().len(),
+        1,
+        "completing a flag needs no names"
+    );
 }
 
 #[test]
@@ -152,17 +195,45 @@ fn names_are_completed_with_the_connection_flags_on_the_line() {
         &["status", "--namespace", "=", "bank", ""],
         &["-n", "bank", "status", ""],
         &["status", "-n", "shop", "-n", "bank", ""],
-        &["status", "--no-probe", "--max-lag", "1Mi", "-n", "bank", "-l", "a=b", ""],
-        &["status", "--watch", "--quiet", "--output=wide", "--namespace=bank", ""],
+        &[
+            "status",
+            "--no-probe",
+            "--max-lag",
+            "1Mi",
+            "-n",
+            "bank",
+            "-l",
+            "a=b",
+            "",
+        ],
+        &[
+            "status",
+            "--watch",
+            "--quiet",
+            "--output=wide",
+            "--namespace=bank",
+            "",
+        ],
     ] {
         assert_completes(&home, words, &["ledger", ":4"]);
     }
     assert_completes(&home, &["status", "-A", ""], &[":4"]);
     let other = home.file("other", kubeconfig(&server.url(), "{}"));
     let other = other.to_str().unwrap().to_owned();
-    home.kubeconfig(&kubeconfig(&format!("http://127.0.0.1:{}", closed_port()), "{}"));
-    assert_completes(&home, &["status", "--kubeconfig", &other, "d"], &["db", ":4"]);
-    assert_completes(&home, &["status", "--server", &server.url(), "d"], &["db", ":4"]);
+    home.kubeconfig(&kubeconfig(
+        &format!("http://127.0.0.1:{}", closed_port()),
+        "{}",
+    ));
+    assert_completes(
+        &home,
+        &["status", "--kubeconfig", &other, "d"],
+        &["db", ":4"],
+    );
+    assert_completes(
+        &home,
+        &["status", "--server", &server.url(), "d"],
+        &["db", ":4"],
+    );
     assert_completes(&home, &["status", "d"], &[":4"]);
     home.set("KUBECONFIG", other);
     assert_completes(&home, &["status", "d"], &["db", ":4"]);
@@ -179,9 +250,21 @@ fn names_come_from_the_file_of_the_from_flag() {
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"es","namespace":"logs"}},
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"mq","namespace":"shop"}}]}"#,
     );
-    assert_completes(&home, &["status", "--from", "dump.json", ""], &["es", "mq", ":4"]);
-    assert_completes(&home, &["status", "--from=dump.json", "-n", "logs", ""], &["es", ":4"]);
-    assert_completes(&home, &["status", "--from=dump.json", "-n", ""], &["logs", "shop", ":4"]);
+    assert_completes(
+        &home,
+        &["status", "--from", "dump.json", ""],
+        &["es", "mq", ":4"],
+    );
+    assert_completes(
+        &home,
+        &["status", "--from=dump.json", "-n", "logs", ""],
+        &["es", ":4"],
+    );
+    assert_completes(
+        &home,
+        &["status", "--from=dump.json", "-n", ""],
+        &["logs", "shop", ":4"],
+    );
     assert_completes(&home, &["status", "--from", "-", ""], &[":4"]);
     assert_completes(&home, &["status", "--from", "nothing", ""], &[":4"]);
     assert_eq!(server.requests().len(), 0);
@@ -203,7 +286,12 @@ fn the_shell_completes_files_only_for_flags_that_take_a_path() {
     ] {
         assert_completes(&home, words, &[":0"]);
     }
-    for words in [&["status", ""][..], &["status", "du"], &["status", "--container", ""], &["status", "-l", ""]] {
+    for words in [
+        &["status", ""][..],
+        &["status", "du"],
+        &["status", "--container", ""],
+        &["status", "-l", ""],
+    ] {
         assert_completes(&home, words, &[":4"]);
     }
 }
@@ -213,8 +301,12 @@ fn failures_are_silent_and_fast() {
     let hanging = Server::always(Reply::Hang);
     let plugin = |script: &str| {
         let mut home = Home::new();
-        home.executable("plugin", &format!("#!/bin/sh\necho complaint >&2\n{script}\n"));
-        let user = "{exec: {apiVersion: client.authentication.k8s.io/v1, command: plugin, args: [hunter2]}}";
+        home.executable(
+            "plugin",
+            &format!("#!/bin/sh\necho complaint >&2\n{script}\n"),
+        );
+        let user = "{exec: {apiVersion: client.authentication.k8s.io/v1, command: plugin, args: \
+                    [hunter2]}}";
         home.kubeconfig(&kubeconfig(&hanging.url(), user));
         home
     };
@@ -231,9 +323,13 @@ fn failures_are_silent_and_fast() {
         at(Reply::Hang),
         at(Reply::json("{}")),
         at(Reply::json("[1, 2")),
-        at(Reply::json(r#"{"items":[{"metadata":{"name":["db"]}}, 7, null]}"#)),
+        at(Reply::json(
+            r#"{"items":[{"metadata":{"name":["db"]}}, 7, null]}"#,
+        )),
         at(Reply::Bytes(b"\x16\x03garbage")),
-        at(Reply::Bytes(b"HTTP/1.1 200 OK\r\ncontent-length: 900\r\n\r\n{\"items\": [")),
+        at(Reply::Bytes(
+            b"HTTP/1.1 200 OK\r\ncontent-length: 900\r\n\r\n{\"items\": [",
+        )),
         at(Reply::Response(403, "text/html", "<html>".to_owned())),
         at(Reply::Response(503, "text/plain", "busy".to_owned())),
     ];
@@ -250,11 +346,28 @@ fn failures_are_silent_and_fast() {
         plugin("echo hunter2"),
         plugin("echo garbage >&2; cat"),
     ];
-    for (number, home) in servers.iter().map(|(home, _)| home).chain(&homes).enumerate() {
-        for words in [&["status", ""][..], &["status", "-n", ""], &["status", "--user", "x"]] {
+    for (number, home) in servers
+        .iter()
+        .map(|(home, _)| home)
+        .chain(&homes)
+        .enumerate()
+    {
+        for words in [
+            &["status", ""][..],
+            &["status", "-n", ""],
+            &["status", "--user", "x"],
+        ] {
             let outcome = complete(home, words);
-            assert_eq!((candidates(&outcome), number), (vec![":4".to_owned()], number), "{words:?}");
-            assert!(outcome.took < MAX_DURATION, "{number} took {:?}", outcome.took);
+            assert_eq!(
+                (candidates(&outcome), number),
+                (vec![":4".to_owned()], number),
+                "{words:?}"
+            );
+            assert!(
+                outcome.took < MAX_DURATION,
+                "{number} took {:?}",
+                outcome.took
+            );
         }
     }
 }
@@ -276,11 +389,23 @@ fn invalid_input_prints_no_errors() {
         &["status", "-"],
     ] {
         let outcome = complete(&home, words);
-        assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "{words:?}");
-        assert!(outcome.stdout().ends_with(":4\n"), "{words:?}: {}", outcome.stdout());
+        assert_eq!(
+            (outcome.code(), outcome.stderr().as_str()),
+            (Some(0), ""),
+            "{words:?}"
+        );
+        assert!(
+            outcome.stdout().ends_with(":4\n"),
+            "{words:?}: {}",
+            outcome.stdout()
+        );
     }
-    let outcome =
-        home.finish(home.command(PROGRAM).arg("__complete").arg("status").arg(OsStr::from_bytes(b"\xff\xfe")));
+    let outcome = home.finish(
+        home.command(PROGRAM)
+            .arg("__complete")
+            .arg("status")
+            .arg(OsStr::from_bytes(b"\xff\xfe")),
+    );
     assert_eq!(candidates(&outcome), [":4"]);
 }
 
@@ -291,18 +416,38 @@ fn the_program_completes_when_started_as_kubectl_complete_stateful() {
     home.file("bin/keep", "");
     let name = home.path("bin/kubectl_complete-stateful");
     std::os::unix::fs::symlink(PROGRAM, &name).unwrap();
-    assert_eq!(candidates(&home.finish(home.command(&name).args(["status", ""]))), ["cache", "db", ":4"]);
+    assert_eq!(
+        candidates(&home.finish(home.command(&name).args(["status", ""]))),
+        ["cache", "db", ":4"]
+    );
     // The user's input may equal the name of the hidden command.
-    assert_eq!(candidates(&home.finish(home.command(&name).args(["__complete"]))), [":4"]);
+    assert_eq!(
+        candidates(&home.finish(home.command(&name).args(["__complete"]))),
+        [":4"]
+    );
 }
 
 /// A home directory with the program and the shim on PATH, as installed by krew and the README.
 fn home_with_plugin(server: &Server) -> Home {
     let mut home = Home::at(&server.url());
     let kubectl = require_program("kubectl");
-    let directories = [home.path("bin"), kubectl.parent().unwrap().into(), "/usr/bin".into(), "/bin".into()];
-    home.set("PATH", std::env::join_paths(directories).unwrap().into_string().unwrap());
-    home.executable("kubectl_complete-stateful", include_str!("../../completions/kubectl_complete-stateful"));
+    let directories = [
+        home.path("bin"),
+        kubectl.parent().unwrap().into(),
+        "/usr/bin".into(),
+        "/bin".into(),
+    ];
+    home.set(
+        "PATH",
+        std::env::join_paths(directories)
+            .unwrap()
+            .into_string()
+            .unwrap(),
+    );
+    home.executable(
+        "kubectl_complete-stateful",
+        include_str!("../../completions/kubectl_complete-stateful"),
+    );
     std::os::unix::fs::symlink(PROGRAM, home.path("bin/kubectl-stateful")).unwrap();
     home
 }
@@ -313,17 +458,28 @@ fn completion_works_through_kubectl() {
     let server = cluster();
     let home = home_with_plugin(&server);
     let complete = |words: &[&str]| {
-        let outcome =
-            home.finish(home.command(require_program("kubectl")).arg("__complete").arg("stateful").args(words));
+        let outcome = home.finish(
+            home.command(require_program("kubectl"))
+                .arg("__complete")
+                .arg("stateful")
+                .args(words),
+        );
         assert_eq!(outcome.code(), Some(0), "{}", outcome.stderr());
         outcome.stdout()
     };
     assert_eq!(complete(&["status", ""]), "cache\ndb\n:4\n");
     assert_eq!(complete(&["status", "sts/d"]), "sts/db\n:4\n");
-    assert_eq!(complete(&["status", "--namespace=bank", ""]), "ledger\n:4\n");
+    assert_eq!(
+        complete(&["status", "--namespace=bank", ""]),
+        "ledger\n:4\n"
+    );
     assert_eq!(complete(&["status", "-n", "b"]), "bank\n:4\n");
     assert_eq!(complete(&["status", "--from", ""]), ":0\n");
-    assert!(complete(&[""]).starts_with("status\tShow the members"), "{}", complete(&[""]));
+    assert!(
+        complete(&[""]).starts_with("status\tShow the members"),
+        "{}",
+        complete(&[""])
+    );
 }
 
 /// Completes a line in bash with kubectl's completion loaded, and prints the candidates.
@@ -348,10 +504,23 @@ fn the_tab_key_works_in_bash() {
     let home = home_with_plugin(&server);
     let tab = |words: &[&str]| {
         let mut bash = home.command(require_program("bash"));
-        bash.args(["--norc", "--noprofile", "-c", TAB, "bash", "kubectl", "stateful"]).args(words);
+        bash.args([
+            "--norc",
+            "--noprofile",
+            "-c",
+            TAB,
+            "bash",
+            "kubectl",
+            "stateful",
+        ])
+        .args(words);
         let outcome = home.finish(&mut bash);
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));
-        outcome.stdout().lines().map(|line| line.trim().to_owned()).collect::<Vec<_>>()
+        outcome
+            .stdout()
+            .lines()
+            .map(|line| line.trim().to_owned())
+            .collect::<Vec<_>>()
     };
     let no_files = "directive is: 4";
     assert_eq!(tab(&["status", ""]), [no_files, "cache", "db"]);
@@ -367,17 +536,33 @@ fn the_tab_key_works_in_bash() {
 fn the_bash_script_completes_kubectl_stateful() {
     let server = cluster();
     let home = home_with_plugin(&server);
-    let script = format!("{}/completions/kubectl-stateful.bash", env!("CARGO_MANIFEST_DIR"));
+    let script = format!(
+        "{}/completions/kubectl-stateful.bash",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let tab = r#"source "$1"; shift
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)) COMP_TYPE=9
 _clap_complete_kubectl_stateful kubectl-stateful "${COMP_WORDS[COMP_CWORD]}" 2>/dev/null
 IFS=$'\013'; printf '%s\n' "${COMPREPLY[@]}""#;
     let run = |words: &[&str]| {
         let mut bash = home.command(require_program("bash"));
-        bash.args(["--norc", "--noprofile", "-c", tab, "bash", &script, "kubectl-stateful"]).args(words);
+        bash.args([
+            "--norc",
+            "--noprofile",
+            "-c",
+            tab,
+            "bash",
+            &script,
+            "kubectl-stateful",
+        ])
+        .args(words);
         let outcome = home.finish(&mut bash);
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));
-        outcome.stdout().lines().map(str::to_owned).collect::<Vec<_>>()
+        outcome
+            .stdout()
+            .lines()
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
     };
     assert_eq!(run(&["status", "d"]), ["db"]);
     assert_eq!(run(&["status", "-n", "bank", "l"]), ["ledger"]);

@@ -173,8 +173,9 @@ fn a_server_that_does_not_respond_is_reported_after_the_request_timeout() {
 #[test]
 fn http_errors() {
     let status = |code: u16, message: &str| {
-        let body =
-            format!(r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","message":"{message}","code":{code}}}"#);
+        let body = format!(
+            r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","message":"{message}","code":{code}}}"#
+        );
         Reply::Response(code, "application/json", body)
     };
     assert_snapshot!(status_with_reply(status(401, "Unauthorized")).screen(), @"
@@ -183,7 +184,8 @@ fn http_errors() {
     error: the server at SERVER does not accept these credentials (401 Unauthorized)
     hint: the credentials may have expired: log in again, then check with `kubectl auth whoami`
     ");
-    assert_snapshot!(status_with_reply(status(403, "statefulsets.apps is forbidden: User \\\"me\\\" cannot list")).screen(), @"
+    assert_snapshot!(status_with_reply(status(403, "statefulsets.apps is forbidden: User \
+        \\\"me\\\" cannot list")).screen(), @"
     exit code 7
     --- stderr
     error: forbidden: list statefulsets
@@ -272,7 +274,9 @@ fn responses_that_are_not_from_an_api_server() {
     error: the server at SERVER cannot be reached: connection closed before message completed
     hint: check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`
     ");
-    let half = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 900\r\n\r\n{\"items\": [";
+    let half = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\
+                content-length: 900\r\n\r\n\
+                {\"items\": [";
     assert_snapshot!(status_with_reply(Reply::Bytes(half)).screen(), @"
     exit code 7
     --- stderr
@@ -288,8 +292,8 @@ fn with_plugin(script: Option<&str>, more: &str) -> Home {
         home.executable("cloud-login", &format!("#!/bin/sh\n{script}\n"));
     }
     let user = format!(
-        "{{exec: {{apiVersion: client.authentication.k8s.io/v1, command: cloud-login, args: [--secret, hunter2], \
-         env: [{{name: PASSWORD, value: hunter2}}]{more}}}}}"
+        "{{exec: {{apiVersion: client.authentication.k8s.io/v1, command: cloud-login, args: \
+         [--secret, hunter2], env: [{{name: PASSWORD, value: hunter2}}]{more}}}}}"
     );
     home.kubeconfig(&kubeconfig("https://127.0.0.1:1", &user));
     home
@@ -308,7 +312,10 @@ fn only_credential_plugins_that_kuberc_allows_are_run() {
     let list = |entry: &str| format!("Allowlist\ncredentialPluginAllowlist: [{entry}]");
     let set_policy = |home: &Home, policy: &str| {
         let head = "apiVersion: kubectl.config.k8s.io/v1beta1\nkind: Preference";
-        home.file(".kube/kuberc", format!("{head}\ncredentialPluginPolicy: {policy}\n"));
+        home.file(
+            ".kube/kuberc",
+            format!("{head}\ncredentialPluginPolicy: {policy}\n"),
+        );
     };
     for (policy, is_allowed) in [
         ("AllowAll".to_owned(), true),
@@ -322,7 +329,11 @@ fn only_credential_plugins_that_kuberc_allows_are_run() {
         set_policy(&home, &policy);
         assert_eq!(runs(&home, &["status"]), is_allowed, "{policy}");
     }
-    assert!(home.run(&["status"]).stderr().contains("credentialPluginPolicy is DenyAll"));
+    assert!(
+        home.run(&["status"])
+            .stderr()
+            .contains("credentialPluginPolicy is DenyAll")
+    );
     assert!(!runs(&home, &["__complete", "status", ""]));
     home.set("KUBERC", "off");
     assert!(runs(&home, &["status"]));
@@ -341,7 +352,11 @@ fn only_credential_plugins_that_kuberc_allows_are_run() {
 fn failing_credential_plugins() {
     let output_of = |script: Option<&str>, more: &str| {
         let outcome = with_plugin(script, more).run(&["status"]);
-        assert!(!outcome.stderr().contains("hunter2"), "{}", outcome.stderr());
+        assert!(
+            !outcome.stderr().contains("hunter2"),
+            "{}",
+            outcome.stderr()
+        );
         outcome.screen()
     };
     assert_snapshot!(output_of(None, ""), @"
@@ -350,7 +365,8 @@ fn failing_credential_plugins() {
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(output_of(None, ", installHint: \"get it from example.com/login\\nthen log in\\n\""), @"
+    assert_snapshot!(output_of(None, ", installHint: \"get it from example.com/login\\nthen log \
+        in\\n\""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH; get it from example.com/login then log in
@@ -400,21 +416,38 @@ fn proxies_are_selected_as_by_kubectl() {
     let server = Server::always(Reply::Response(401, "text/plain", String::new()));
     let port = closed_port();
     let elsewhere = format!("http://u:hunter2@127.0.0.1:{port}");
-    // No proxy is used for plain HTTP on a loopback address, so `--server` is set to another address.
+    // No proxy is used for plain HTTP on a loopback address, so `--server` is set to another
+    // address.
     let remote = "https://api.example.invalid:6443";
     let mut home = Home::at(&server.url());
     home.set("HTTPS_PROXY", &elsewhere);
     home.set("NO_PROXY", "localhost,");
     let outcome = home.run(&["status"]);
     assert_eq!(outcome.code(), Some(7));
-    assert!(outcome.stderr().contains("401"), "a trailing comma is no error: {}", outcome.stderr());
+    assert!(
+        outcome.stderr().contains("401"),
+        "a trailing comma is no error: {}",
+        outcome.stderr()
+    );
     let through = home.run(&["status", "--server", remote]);
     let named = format!("(through the proxy 127.0.0.1:{port})");
-    assert!(through.stderr().contains("refused") && through.stderr().contains(&named), "{}", through.stderr());
-    assert!(!through.stderr().contains("hunter2"), "{}", through.stderr());
+    assert!(
+        through.stderr().contains("refused") && through.stderr().contains(&named),
+        "{}",
+        through.stderr()
+    );
+    assert!(
+        !through.stderr().contains("hunter2"),
+        "{}",
+        through.stderr()
+    );
     home.set("NO_PROXY", "10.0.0.0/8, example.invalid,");
     let around = home.run(&["status", "--server", remote]);
-    assert!(!around.stderr().contains("refused"), "NO_PROXY covers the server: {}", around.stderr());
+    assert!(
+        !around.stderr().contains("refused"),
+        "NO_PROXY covers the server: {}",
+        around.stderr()
+    );
     home.set("NO_PROXY", "");
     home.set("HTTPS_PROXY", "http://u:hunter2@[bad");
     assert_snapshot!(home.run(&["status", "--server", remote]).screen(), @"
@@ -430,7 +463,8 @@ fn proxies_are_selected_as_by_kubectl() {
     ");
 }
 
-/// An API server with a StatefulSet and this many ready PostgreSQL pods. It does not respond to `exec` requests.
+/// An API server with a StatefulSet and this many ready PostgreSQL pods. It does not respond to
+/// `exec` requests.
 fn hanging(pods: usize) -> Server {
     let pod = |ordinal: usize| {
         format!(
@@ -445,12 +479,14 @@ fn hanging(pods: usize) -> Server {
         r#"{"metadata":{"name":"db","namespace":"shop","uid":"u"},"spec":{"replicas":1,"template":{"spec":{"containers":[
         {"name":"pg","image":"postgres:17"}]}}}}"#,
     );
-    Server::start(move |request| match request.path.split('?').next().unwrap_or_default() {
-        path if path.ends_with("/exec") => Reply::Hang,
-        path if path.ends_with("/statefulsets") => Reply::json(set.clone()),
-        path if path.ends_with("/pods") => Reply::json(pods.clone()),
-        _ => Reply::json(list("")),
-    })
+    Server::start(
+        move |request| match request.path.split('?').next().unwrap_or_default() {
+            path if path.ends_with("/exec") => Reply::Hang,
+            path if path.ends_with("/statefulsets") => Reply::json(set.clone()),
+            path if path.ends_with("/pods") => Reply::json(pods.clone()),
+            _ => Reply::json(list("")),
+        },
+    )
 }
 
 fn list(items: &str) -> String {
@@ -460,11 +496,26 @@ fn list(items: &str) -> String {
 #[test]
 fn queries_are_skipped_after_several_pods_did_not_respond() {
     let server = hanging(600);
-    let outcome = Home::at(&server.url()).run(&["status", "db", "-n", "shop", "--probe-timeout", "500ms"]);
+    let outcome =
+        Home::at(&server.url()).run(&["status", "db", "-n", "shop", "--probe-timeout", "500ms"]);
     assert_eq!(outcome.code(), Some(0), "{}", outcome.screen());
-    assert!(outcome.stdout().contains("no response within 500ms"), "{}", outcome.screen());
-    assert!(outcome.stdout().contains("not queried: no response to other queries for 1s"), "{}", outcome.screen());
+    assert!(
+        outcome.stdout().contains("no response within 500ms"),
+        "{}",
+        outcome.screen()
+    );
+    assert!(
+        outcome
+            .stdout()
+            .contains("not queried: no response to other queries for 1s"),
+        "{}",
+        outcome.screen()
+    );
     // A few rounds of 16.
-    let queries = server.requests().iter().filter(|request| request.path.contains("/exec")).count();
+    let queries = server
+        .requests()
+        .iter()
+        .filter(|request| request.path.contains("/exec"))
+        .count();
     assert!((1..100).contains(&queries), "{queries}");
 }

@@ -11,11 +11,16 @@ fn json_and_yaml_are_equivalent() {
     let now: Timestamp = "2026-05-12T03:00:00.5Z".parse().unwrap();
     for report in reports::all() {
         let reports = [report];
-        let from_json: serde_json::Value = serde_json::from_str(&json::json(&reports, now).unwrap()).unwrap();
-        let from_yaml: serde_json::Value = serde_saphyr::from_str(&json::yaml(&reports, now).unwrap()).unwrap();
+        let from_json: serde_json::Value =
+            serde_json::from_str(&json::json(&reports, now).unwrap()).unwrap();
+        let from_yaml: serde_json::Value =
+            serde_saphyr::from_str(&json::yaml(&reports, now).unwrap()).unwrap();
         assert_eq!(from_json, from_yaml);
         assert_eq!(from_json["takenAt"], "2026-05-12T03:00:00Z");
-        assert_eq!(from_json["items"][0]["rows"].as_array().map(Vec::len), Some(reports[0].rows.len()));
+        assert_eq!(
+            from_json["items"][0]["rows"].as_array().map(Vec::len),
+            Some(reports[0].rows.len())
+        );
     }
 }
 
@@ -25,12 +30,18 @@ fn json_keeps_control_characters_escaped() {
     let text = json::json(&[reports::hostile()], now).unwrap();
     assert!(text.chars().all(|c| c == '\n' || c >= ' '));
     let read: serde_json::Value = serde_json::from_str(&text).unwrap();
-    assert_eq!(read["items"][0]["findings"][0]["next"], "kubectl logs db-1 -n shop\u{1b}[A");
+    assert_eq!(
+        read["items"][0]["findings"][0]["next"],
+        "kubectl logs db-1 -n shop\u{1b}[A"
+    );
 }
 
 #[test]
 fn a_statefulset_as_yaml() {
-    let report = Report { rows: Vec::new(), ..reports::healthy() };
+    let report = Report {
+        rows: Vec::new(),
+        ..reports::healthy()
+    };
     insta::assert_snapshot!(json::yaml(&[report], Timestamp::UNIX_EPOCH).unwrap(), @r#"
     apiVersion: kubectl-stateful.io/v1
     items:
@@ -148,5 +159,8 @@ fn a_row_as_yaml() {
 
 #[test]
 fn names_have_the_format_of_kubectl() {
-    assert_eq!(json::names(&[reports::healthy(), reports::generic()]), "statefulset.apps/db\nstatefulset.apps/queue\n");
+    assert_eq!(
+        json::names(&[reports::healthy(), reports::generic()]),
+        "statefulset.apps/db\nstatefulset.apps/queue\n"
+    );
 }

@@ -1,4 +1,5 @@
-//! Files in the forms in which people have them. Those of `tests/dumps` are about a PostgreSQL database with two members.
+//! Files in the forms in which people have them. Those of `tests/dumps` are about a PostgreSQL
+//! database with two members.
 
 use serde_json::{Value, json};
 
@@ -11,9 +12,15 @@ fn status(name: &str) -> Outcome {
 
 fn report(name: &str) -> Value {
     let output = status(name);
-    assert_eq!((output.code(), output.stderr().as_str()), (Some(0), ""), "{name}");
+    assert_eq!(
+        (output.code(), output.stderr().as_str()),
+        (Some(0), ""),
+        "{name}"
+    );
     let list: Value = serde_json::from_str(&output.stdout()).unwrap();
-    let [report] = &list["items"].as_array().unwrap()[..] else { panic!("{name}: {list}") };
+    let [report] = &list["items"].as_array().unwrap()[..] else {
+        panic!("{name}: {list}")
+    };
     report.clone()
 }
 
@@ -21,8 +28,14 @@ fn report(name: &str) -> Value {
 fn summary(name: &str) -> Value {
     let report = report(name);
     let findings = report["findings"].as_array().unwrap();
-    let lacks_pods = findings.iter().any(|one| one["message"].as_str().unwrap().starts_with("pods"));
-    json!([report["head"]["ready"], lacks_pods, findings.iter().map(|one| &one["code"]).collect::<Vec<_>>()])
+    let lacks_pods = findings
+        .iter()
+        .any(|one| one["message"].as_str().unwrap().starts_with("pods"));
+    json!([
+        report["head"]["ready"],
+        lacks_pods,
+        findings.iter().map(|one| &one["code"]).collect::<Vec<_>>()
+    ])
 }
 
 #[test]
@@ -43,10 +56,19 @@ fn all_objects_are_found_once_in_any_wrapping() {
 
 #[test]
 fn what_a_file_lacks_is_unknown() {
-    for name in ["statefulset-only.yaml", "pods-of-another-namespace", "kind-after-items.yaml", "object-stored-twice"] {
+    for name in [
+        "statefulset-only.yaml",
+        "pods-of-another-namespace",
+        "kind-after-items.yaml",
+        "object-stored-twice",
+    ] {
         assert_eq!(summary(name), json!([2, true, ["not-read"]]), "{name}");
     }
-    for name in ["manifest-without-namespace.yaml", "old-api-version.yaml", "duplicate-key.yaml"] {
+    for name in [
+        "manifest-without-namespace.yaml",
+        "old-api-version.yaml",
+        "duplicate-key.yaml",
+    ] {
         assert_eq!(summary(name), json!([null, true, ["not-read"]]), "{name}");
     }
 }
@@ -54,16 +76,25 @@ fn what_a_file_lacks_is_unknown() {
 #[test]
 fn no_age_comes_from_the_time_of_the_file() {
     let message = &report("copied-long-after-the-dump.yaml")["findings"][0]["message"];
-    assert_eq!(message, "pod/db-1 is not ready: container postgres fails its readiness probe");
+    assert_eq!(
+        message,
+        "pod/db-1 is not ready: container postgres fails its readiness probe"
+    );
 }
 
 #[test]
 fn the_error_is_about_what_the_user_has_named() {
     for (name, reason) in [
-        ("cluster-info-dump.txt", " (it contains 2 Pod); `kubectl cluster-info dump` leaves StatefulSets out"),
+        (
+            "cluster-info-dump.txt",
+            " (it contains 2 Pod); `kubectl cluster-info dump` leaves StatefulSets out",
+        ),
         ("bundle-without-statefulsets", ", and no other object"),
     ] {
         let error = status(name).stderr();
-        assert!(error.contains(&format!("{name} contains no StatefulSet{reason}\n")), "{error}");
+        assert!(
+            error.contains(&format!("{name} contains no StatefulSet{reason}\n")),
+            "{error}"
+        );
     }
 }

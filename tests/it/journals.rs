@@ -18,24 +18,38 @@ fn map(set: &str, id: &str) -> String {
     let data = serde_json::json!({"plan": plan, "entries": format!("{entry}\n")});
     let labels = serde_json::json!({"kubectl-stateful.io/set-uid": format!("u-{set}")});
     let name = format!("kubectl-stateful.{set}.{id}");
-    serde_json::json!({"metadata": {"name": name, "uid": "m", "labels": labels}, "data": data}).to_string()
+    serde_json::json!({"metadata": {"name": name, "uid": "m", "labels": labels}, "data": data})
+        .to_string()
 }
 
 fn list(request: &Request) -> Reply {
     if request.path.starts_with(MAPS) {
-        let maps =
-            [map("cache", "20260101-000001-000"), map("db", "20260101-000002-000"), map("db", "20260101-000003-000")];
-        return Reply::json(format!(r#"{{"kind":"ConfigMapList","items":[{}]}}"#, maps.join(",")));
+        let maps = [
+            map("cache", "20260101-000001-000"),
+            map("db", "20260101-000002-000"),
+            map("db", "20260101-000003-000"),
+        ];
+        return Reply::json(format!(
+            r#"{{"kind":"ConfigMapList","items":[{}]}}"#,
+            maps.join(",")
+        ));
     }
     only_statefulsets(request)
 }
 
 fn only_statefulsets(request: &Request) -> Reply {
     if !request.path.contains("/statefulsets") {
-        return Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned());
+        return Reply::Response(
+            403,
+            "application/json",
+            r#"{"kind":"Status","message":"no"}"#.to_owned(),
+        );
     }
-    let sets = ["db", "cache"]
-        .map(|name| serde_json::json!({"metadata": {"name": name, "namespace": "shop", "uid": format!("u-{name}")}}));
+    let sets = ["db", "cache"].map(|name| {
+        serde_json::json!({
+            "metadata": {"name": name, "namespace": "shop", "uid": format!("u-{name}")},
+        })
+    });
     Reply::json(serde_json::json!({"kind": "StatefulSetList", "items": sets}).to_string())
 }
 
@@ -55,7 +69,11 @@ fn all_runs_of_a_namespace_are_listed_with_a_fixed_number_of_requests() {
     20260101-000003-000   scale-down 3 -> 2   0/0     me@here   done
     20260101-000002-000   scale-down 3 -> 2   0/0     me@here   done
     ");
-    let requests: Vec<String> = server.requests().iter().map(|request| request.path.clone()).collect();
+    let requests: Vec<String> = server
+        .requests()
+        .iter()
+        .map(|request| request.path.clone())
+        .collect();
     // The StatefulSets, those that a resize has deleted, and the journals.
     assert_eq!(requests.len(), 3, "{requests:?}");
 }

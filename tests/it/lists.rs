@@ -5,12 +5,23 @@ use kubectl_stateful::view::{Layout, Screen};
 
 use crate::support::reports;
 
-const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
-const AT_160: Screen = Screen { width: Some(160), ..Screen::PLAIN };
+const AT_80: Screen = Screen {
+    width: Some(80),
+    ..Screen::PLAIN
+};
+const AT_160: Screen = Screen {
+    width: Some(160),
+    ..Screen::PLAIN
+};
 
 #[test]
 fn several_statefulsets_at_80_columns() {
-    let lines = [reports::healthy(), reports::broken(), reports::generic(), reports::empty()];
+    let lines = [
+        reports::healthy(),
+        reports::broken(),
+        reports::generic(),
+        reports::empty(),
+    ];
     let lines: Vec<Line> = lines.iter().map(Line::of).collect();
     insta::assert_snapshot!(list::render(&lines, Namespaces::Hidden, Layout::default(), &AT_80), @"
     NAME    READY   PRIMARY   LAG    PVCS   ORPHANED   SAFE      FINDINGS
@@ -50,7 +61,10 @@ fn statefulsets_in_all_namespaces() {
 
 #[test]
 fn several_statefulsets_through_a_pipe() {
-    let lines: Vec<Line> = [reports::healthy(), reports::broken()].iter().map(Line::of).collect();
+    let lines: Vec<Line> = [reports::healthy(), reports::broken()]
+        .iter()
+        .map(Line::of)
+        .collect();
     insta::assert_snapshot!(list::render(&lines, Namespaces::Shown, Layout::default(), &Screen::PLAIN), @"
     NAMESPACE   NAME   READY   PRIMARY   LAG    PVCS   ORPHANED   SAFE   FINDINGS
     shop        db     3/3     db-0      18Mi   3/3    -          2/3    -
@@ -60,7 +74,10 @@ fn several_statefulsets_through_a_pipe() {
 
 #[test]
 fn without_roles_the_list_omits_their_columns() {
-    let lines: Vec<Line> = [reports::generic(), reports::unresponsive()].iter().map(Line::of).collect();
+    let lines: Vec<Line> = [reports::generic(), reports::unresponsive()]
+        .iter()
+        .map(Line::of)
+        .collect();
     insta::assert_snapshot!(list::render(&lines, Namespaces::Hidden, Layout::default(), &AT_80), @"
     NAME    READY   PVCS   FINDINGS
     queue   2/3     8/9    -
@@ -73,12 +90,21 @@ fn without_roles_the_list_omits_their_columns() {
 /// The list of all namespaces at 80 columns, in which the first StatefulSet is broken.
 fn list_of(names: &[(&str, &str)], unicode: bool) -> String {
     let line = |(at, (namespace, name)): (usize, &(&str, &str))| {
-        let mut report = if at == 0 { reports::broken() } else { reports::healthy() };
+        let mut report = if at == 0 {
+            reports::broken()
+        } else {
+            reports::healthy()
+        };
         (report.head.namespace, report.head.name) = ((*namespace).into(), (*name).into());
         Line::of(&report)
     };
     let lines: Vec<Line> = names.iter().enumerate().map(line).collect();
-    list::render(&lines, Namespaces::Shown, Layout::default(), &Screen { unicode, ..AT_80 })
+    list::render(
+        &lines,
+        Namespaces::Shown,
+        Layout::default(),
+        &Screen { unicode, ..AT_80 },
+    )
 }
 
 #[test]
@@ -110,10 +136,22 @@ fn names_that_differ_in_any_one_character_fit_and_stay_different() {
     let one = "a".repeat(63);
     for (at, unicode) in (0..63).flat_map(|at| [(at, true), (at, false)]) {
         let other = format!("{}b{}", &one[..at], &one[at + 1..]);
-        for (names, column) in [([(&*one, &*one), (&other, &one)], 0), ([(&one, &one), (&one, &other)], 1)] {
+        for (names, column) in [
+            ([(&*one, &*one), (&other, &one)], 0),
+            ([(&one, &one), (&one, &other)], 1),
+        ] {
             let list = list_of(&names, unicode);
-            let cell = |row: usize| list.lines().nth(row).unwrap().split_whitespace().nth(column);
-            assert!(cell(1) != cell(2) && list.lines().all(|line| line.chars().count() <= 80), "{list}");
+            let cell = |row: usize| {
+                list.lines()
+                    .nth(row)
+                    .unwrap()
+                    .split_whitespace()
+                    .nth(column)
+            };
+            assert!(
+                cell(1) != cell(2) && list.lines().all(|line| line.chars().count() <= 80),
+                "{list}"
+            );
         }
     }
 }

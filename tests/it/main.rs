@@ -1,6 +1,9 @@
 //! The one integration binary.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
-#![expect(clippy::too_many_lines, reason = "screens stand beside what makes them")]
+#![expect(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
 mod architecture;
 mod attempts;

@@ -13,25 +13,35 @@ const SET: &str = r#"{"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"n
   "template":{"metadata":{"labels":{"app":"db"}},"spec":{"containers":[{"name":"c","image":"busybox"}]}}}}"#;
 
 fn list(items: &[&str]) -> String {
-    format!(r#"{{"apiVersion":"v1","kind":"List","items":[{}]}}"#, items.join(","))
+    format!(
+        r#"{{"apiVersion":"v1","kind":"List","items":[{}]}}"#,
+        items.join(",")
+    )
 }
 
 fn set(name: &str) -> String {
-    SET.replace("\"name\":\"db\",\"namespace\"", &format!("\"name\":\"{name}\",\"namespace\""))
+    SET.replace(
+        "\"name\":\"db\",\"namespace\"",
+        &format!("\"name\":\"{name}\",\"namespace\""),
+    )
 }
 
 /// The output of `status --from` for a file with this content.
 fn from(content: impl AsRef<[u8]>) -> String {
     let home = Home::new();
     home.file("dump", content);
-    home.run(&["status", "--from", "dump", "-o", "name"]).screen()
+    home.run(&["status", "--from", "dump", "-o", "name"])
+        .screen()
 }
 
 #[test]
 fn two_snapshots_of_one_statefulset_are_not_mixed() {
     let home = Home::new();
     for day in ["monday", "tuesday"] {
-        home.file(&format!("dumps/{day}.json"), SET.replace(r#""u1""#, &format!(r#""u1","resourceVersion":"{day}""#)));
+        home.file(
+            &format!("dumps/{day}.json"),
+            SET.replace(r#""u1""#, &format!(r#""u1","resourceVersion":"{day}""#)),
+        );
     }
     assert_snapshot!(home.run(&["status", "--from", "dumps"]).screen(), @"
     exit code 7
@@ -193,7 +203,12 @@ fn files_that_are_not_output_of_kubectl() {
 fn files_that_expand_without_limit_are_refused() {
     let mut bomb = "a: &a [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
     for (last, next) in "abcdefgh".chars().zip("bcdefghi".chars()) {
-        writeln!(bomb, "{next}: &{next} [{}]", vec![format!("*{last}"); 10].join(", ")).unwrap();
+        writeln!(
+            bomb,
+            "{next}: &{next} [{}]",
+            vec![format!("*{last}"); 10].join(", ")
+        )
+        .unwrap();
     }
     assert_snapshot!(from(bomb), @"
     exit code 7
@@ -261,7 +276,8 @@ fn valid_objects_are_shown_beside_invalid_ones() {
     warning: dump: an object without a kind was skipped
     warning: dump: an object without a kind was skipped
     ");
-    let unknown = r#"{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"name":"w"},"spec":7}"#;
+    let unknown =
+        r#"{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"name":"w"},"spec":7}"#;
     assert_snapshot!(from(list(&[unknown, SET, unknown])), @"
     exit code 0
     --- stdout
@@ -275,7 +291,9 @@ fn valid_objects_are_shown_beside_invalid_ones() {
     --- stderr
     warning: dump: a statefulset without a name was skipped
     ");
-    let many: Vec<String> = (0..14).map(|at| broken.replace("bad", &format!("bad-{at}"))).collect();
+    let many: Vec<String> = (0..14)
+        .map(|at| broken.replace("bad", &format!("bad-{at}")))
+        .collect();
     let many: Vec<&str> = many.iter().map(String::as_str).chain([SET]).collect();
     assert_snapshot!(from(list(&many)), @r#"
     exit code 0
@@ -294,7 +312,9 @@ fn valid_objects_are_shown_beside_invalid_ones() {
     warning: dump: statefulset/bad-9 was skipped: invalid type: string "many", expected i32
     warning: 4 more objects were skipped
     "#);
-    let escaped = set("bad").replace("bad", r"\u001b[2Jx").replace(r#""replicas":1"#, r#""replicas":[]"#);
+    let escaped = set("bad")
+        .replace("bad", r"\u001b[2Jx")
+        .replace(r#""replicas":1"#, r#""replicas":[]"#);
     assert_snapshot!(from(list(&[&escaped, SET])), @r#"
     exit code 0
     --- stdout
@@ -307,30 +327,52 @@ fn valid_objects_are_shown_beside_invalid_ones() {
 #[test]
 fn every_output_format_of_kubectl_is_read() {
     let shown = "exit code 0\n--- stdout\nstatefulset.apps/db\n";
-    let yaml = "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: db, namespace: shop}\nspec: {replicas: 1}\n";
+    let yaml = "apiVersion: apps/v1\nkind: StatefulSet\n\
+                metadata: {name: db, namespace: shop}\n\
+                spec: {replicas: 1}\n";
     assert_eq!(from(SET), shown);
     assert_eq!(from(list(&[SET])), shown);
     assert_eq!(from(list(&[&list(&[SET])])), shown, "a list in a list");
     assert_eq!(from(yaml), shown);
-    assert_eq!(from(format!("---\n{yaml}---\nkind: Other\n")), shown, "several documents");
-    assert_eq!(from(format!("\u{feff}{yaml}")), shown, "a byte order mark, as written on Windows");
+    assert_eq!(
+        from(format!("---\n{yaml}---\nkind: Other\n")),
+        shown,
+        "several documents"
+    );
+    assert_eq!(
+        from(format!("\u{feff}{yaml}")),
+        shown,
+        "a byte order mark, as written on Windows"
+    );
     assert_eq!(from(format!("\u{feff}{}", list(&[SET]))), shown);
     assert_eq!(from(format!("  \n\t{SET}\n\n")), shown);
-    let typed =
-        r#"{"kind":"StatefulSetList","apiVersion":"apps/v1","items":[{"metadata":{"name":"db","namespace":"shop"}}]}"#;
+    let typed = r#"{"kind":"StatefulSetList","apiVersion":"apps/v1","items":[{"metadata":{"name":"db","namespace":"shop"}}]}"#;
     assert_eq!(from(typed), shown);
-    let utf16: Vec<u8> = [0xff, 0xfe].into_iter().chain(SET.encode_utf16().flat_map(u16::to_le_bytes)).collect();
-    assert_eq!(from(utf16), shown, "UTF-16, as written by `>` in PowerShell");
+    let utf16: Vec<u8> = [0xff, 0xfe]
+        .into_iter()
+        .chain(SET.encode_utf16().flat_map(u16::to_le_bytes))
+        .collect();
+    assert_eq!(
+        from(utf16),
+        shown,
+        "UTF-16, as written by `>` in PowerShell"
+    );
 }
 
 #[test]
 fn all_files_of_a_directory_are_read() {
     let home = Home::new();
     home.file("dump/shop/sets.json", list(&[SET]));
-    home.file("dump/logs/sets.yaml", "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: es, namespace: logs}\n");
+    home.file(
+        "dump/logs/sets.yaml",
+        "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {name: es, namespace: logs}\n",
+    );
     home.file("dump/shop/db-0/logs.txt", "not for us: {");
     let outcome = home.run(&["status", "--from", "dump", "-o", "name"]);
-    assert_eq!(outcome.screen(), "exit code 0\n--- stdout\nstatefulset.apps/es\nstatefulset.apps/db\n");
+    assert_eq!(
+        outcome.screen(),
+        "exit code 0\n--- stdout\nstatefulset.apps/es\nstatefulset.apps/db\n"
+    );
     home.file("dump/shop/broken.json", "{\"items\": [");
     assert_snapshot!(home.run(&["status", "--from", "dump", "-o", "name"]).screen(), @"
     exit code 0
@@ -346,8 +388,10 @@ fn all_files_of_a_directory_are_read() {
 fn names_that_are_not_in_the_file() {
     let home = Home::new();
     home.file("dump.json", list(&[SET, &set("es")]));
-    let output_of =
-        |args: &[&str]| home.run(&[&["status", "--from", "dump.json", "-o", "name"], args].concat()).screen();
+    let output_of = |args: &[&str]| {
+        home.run(&[&["status", "--from", "dump.json", "-o", "name"], args].concat())
+            .screen()
+    };
     assert_snapshot!(output_of(&["mq"]), @"
     exit code 2
     --- stderr
@@ -403,8 +447,16 @@ fn standard_input_is_read_and_may_be_closed() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    child.stdin.take().unwrap().write_all(SET.as_bytes()).unwrap();
-    assert_eq!(child.wait_with_output().unwrap().stdout, b"statefulset.apps/db\n");
+    child
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(SET.as_bytes())
+        .unwrap();
+    assert_eq!(
+        child.wait_with_output().unwrap().stdout,
+        b"statefulset.apps/db\n"
+    );
     assert_snapshot!(home.run(&["status", "--from", "-"]).screen(), @"
     exit code 7
     --- stderr
@@ -450,7 +502,10 @@ fn closed_output_is_not_an_error() {
     let home = Home::new();
     // Even the names are more than the 64 KiB that a pipe holds.
     let sets: Vec<String> = (0..400).map(|at| set(&format!("db-{at:0>200}"))).collect();
-    home.file("dump.json", list(&sets.iter().map(String::as_str).collect::<Vec<_>>()));
+    home.file(
+        "dump.json",
+        list(&sets.iter().map(String::as_str).collect::<Vec<_>>()),
+    );
     for output in ["name", "json", "yaml", "wide"] {
         let mut bash = home.command(require_program("bash"));
         bash.args([
@@ -460,6 +515,10 @@ fn closed_output_is_not_an_error() {
             output,
         ]);
         let outcome = home.finish(&mut bash);
-        assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "-o {output}");
+        assert_eq!(
+            (outcome.code(), outcome.stderr().as_str()),
+            (Some(0), ""),
+            "-o {output}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Detection of operators, Helm, Argo CD and Flux from the objects that they create, and the recommended alternatives.
+//! Detection of operators, Helm, Argo CD and Flux from the objects that they create, and the
+//! recommended alternatives.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -16,7 +17,12 @@ use crate::support::simulation::FakeCluster;
 /// All StatefulSets of the file.
 fn sets() -> Vec<Workload> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/owners.yaml");
-    let read = archive::read(&file.display().to_string(), std::io::empty(), jiff::Timestamp::UNIX_EPOCH).unwrap();
+    let read = archive::read(
+        &file.display().to_string(),
+        std::io::empty(),
+        jiff::Timestamp::UNIX_EPOCH,
+    )
+    .unwrap();
     assert_eq!(read.problems, [] as [&str; 0]);
     read.snapshot.workloads
 }
@@ -33,25 +39,48 @@ fn snapshot_like(workload: &Workload) -> Snapshot {
 }
 
 fn situation(snapshot: &Snapshot) -> Situation<'_> {
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some("generic".to_owned()) };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: Some("generic".to_owned()),
+    };
     Situation::new(snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap()
 }
 
 /// Plans a scale-down by one member with these overrides.
 fn plan_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> Result<Plan, Refusal> {
     let overrides = Overrides::Given([&[Allow::DataLoss], allowed].concat());
-    let request =
-        ScaleDown { to: 2, to_zero: false, delete_pvcs: false, overrides, step_timeout: None, throttle: None };
-    scale_down(&situation(snapshot), &request, RunId("one".to_owned()), snapshot.taken_at)
+    let request = ScaleDown {
+        to: 2,
+        to_zero: false,
+        delete_pvcs: false,
+        overrides,
+        step_timeout: None,
+        throttle: None,
+    };
+    scale_down(
+        &situation(snapshot),
+        &request,
+        RunId("one".to_owned()),
+        snapshot.taken_at,
+    )
 }
 
-/// The result of [`plan_scale_down`] in words: the notes of the plan, or the alternatives to a refused one.
+/// The result of [`plan_scale_down`] in words: the notes of the plan, or the alternatives to a
+/// refused one.
 fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
     match plan_scale_down(snapshot, allowed) {
-        Ok(plan) => ["planned".to_owned()].into_iter().chain(plan.notes).collect::<Vec<_>>().join("; "),
+        Ok(plan) => ["planned".to_owned()]
+            .into_iter()
+            .chain(plan.notes)
+            .collect::<Vec<_>>()
+            .join("; "),
         Err(refusal) => {
             let hints = refusal.objections.iter().map(|one| {
-                let allow = one.rule.allow().map(|word| format!(" (--allow {word})")).unwrap_or_default();
+                let allow = one
+                    .rule
+                    .allow()
+                    .map(|word| format!(" (--allow {word})"))
+                    .unwrap_or_default();
                 format!("{}{allow}", one.hint.clone().unwrap_or_default())
             });
             format!("refused; {}", hints.collect::<Vec<_>>().join("; "))
@@ -64,11 +93,21 @@ fn managers_are_detected_and_reported_with_an_alternative() {
     let mut all = String::new();
     for workload in sets() {
         let snapshot = snapshot_like(&workload);
-        let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+        let criteria = Criteria {
+            max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+            engine: None,
+        };
         let report = &kubectl_stateful::analyze::analyze(&snapshot, &criteria)[0];
         let owner = report.head.owner.clone();
-        let by = owner.as_ref().map_or("no manager".to_owned(), |owner| format!("{} ({})", owner.title, owner.by));
-        let _ = writeln!(all, "{}: {by}\n  smaller  {}", workload.meta.name, describe_scale_down(&snapshot, &[]));
+        let by = owner.as_ref().map_or("no manager".to_owned(), |owner| {
+            format!("{} ({})", owner.title, owner.by)
+        });
+        let _ = writeln!(
+            all,
+            "{}: {by}\n  smaller  {}",
+            workload.meta.name,
+            describe_scale_down(&snapshot, &[])
+        );
         if let Some(switch) = owner.and_then(|owner| owner.switch) {
             let _ = writeln!(all, "  primary  {switch}");
         }
@@ -133,9 +172,16 @@ fn managers_are_detected_and_reported_with_an_alternative() {
 
 #[test]
 fn the_plan_warns_that_gitops_reverts_it() {
-    let argo = sets().into_iter().find(|set| set.meta.name == "by-argo").unwrap();
-    let note = "planned; Argo CD scales it up to 3 again, unless the source of application shop is changed to 2";
-    assert_eq!(describe_scale_down(&snapshot_like(&argo), &[Allow::Revert]), note);
+    let argo = sets()
+        .into_iter()
+        .find(|set| set.meta.name == "by-argo")
+        .unwrap();
+    let note = "planned; Argo CD scales it up to 3 again, unless the source of application shop is \
+                changed to 2";
+    assert_eq!(
+        describe_scale_down(&snapshot_like(&argo), &[Allow::Revert]),
+        note
+    );
 }
 
 #[test]
@@ -143,19 +189,31 @@ fn autoscalers_are_reported_with_the_command_that_pauses_them() {
     let scaled = |labels: &[(&str, &str)]| {
         let mut snapshot = FakeCluster::new(3).snapshot();
         let set = &snapshot.workloads[0];
-        let mut scaler = Autoscaler { min_replicas: Some(2), max_replicas: 9, ..Autoscaler::default() };
+        let mut scaler = Autoscaler {
+            min_replicas: Some(2),
+            max_replicas: 9,
+            ..Autoscaler::default()
+        };
         scaler.meta.namespace = set.meta.namespace.clone();
         "web".clone_into(&mut scaler.meta.name);
-        scaler.meta.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        (scaler.target_kind, scaler.target_name) = ("StatefulSet".to_owned(), set.meta.name.clone());
+        scaler.meta.labels = labels
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
+        (scaler.target_kind, scaler.target_name) =
+            ("StatefulSet".to_owned(), set.meta.name.clone());
         snapshot.autoscalers = vec![scaler];
         snapshot
     };
-    let edit = "refused; pause it first: `kubectl edit horizontalpodautoscaler/web -n shop` (--allow revert)";
+    let edit = "refused; pause it first: `kubectl edit horizontalpodautoscaler/web -n shop` \
+                (--allow revert)";
     assert_eq!(describe_scale_down(&scaled(&[]), &[]), edit);
     let keda = scaled(&[("scaledobject.keda.sh/name", "load")]);
     let pause = "kubectl annotate scaledobject load autoscaling.keda.sh/paused=true -n shop";
-    assert_eq!(describe_scale_down(&keda, &[]), format!("refused; pause it first: `{pause}` (--allow revert)"));
+    assert_eq!(
+        describe_scale_down(&keda, &[]),
+        format!("refused; pause it first: `{pause}` (--allow revert)")
+    );
     let note = "planned; hpa/web (KEDA ScaledObject load) scales web between 2 and 9 replicas";
     assert_eq!(describe_scale_down(&keda, &[Allow::Revert]), note);
 }
@@ -167,11 +225,18 @@ fn operators_without_statefulsets_are_reported_with_their_command() {
         pod.meta.labels.insert(label.to_owned(), cluster.to_owned());
         pod
     };
-    let pods = [pod("cnpg.io/cluster", "pg"), pod("cnpg.io/cluster", "pg"), pod("strimzi.io/cluster", "events")];
+    let pods = [
+        pod("cnpg.io/cluster", "pg"),
+        pod("cnpg.io/cluster", "pg"),
+        pod("strimzi.io/cluster", "events"),
+    ];
     let pg = "CloudNativePG runs pg without a StatefulSet: `kubectl cnpg status pg -n shop`";
     let events = "Strimzi runs events without a StatefulSet: `kubectl get kafka events -n shop`";
     assert_eq!(pods_only_operator_hints(&pods, None), [pg, events]);
     let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
-    assert_eq!(message, format!("statefulset/pg not found in namespace shop; {pg}"));
+    assert_eq!(
+        message,
+        format!("statefulset/pg not found in namespace shop; {pg}")
+    );
     assert_eq!(pods_only_operator_hints(&pods, Some("db")), [] as [&str; 0]);
 }

@@ -5,34 +5,64 @@ use std::path::Path;
 
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use kubectl_stateful::model::{
-    Answer, Claim, ClaimTemplate, Condition, ContainerSpec, Endpoint, Meta, OwnerReference, Pdb, Pod, ProbeOutput,
-    Selector, Service, Snapshot, Workload,
+    Answer, Claim, ClaimTemplate, Condition, ContainerSpec, Endpoint, Meta, OwnerReference, Pdb,
+    Pod, ProbeOutput, Selector, Service, Snapshot, Workload,
 };
 use kubectl_stateful::view::{Layout, Screen, Width, list, status};
 
-const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
-const WIDE: Layout = Layout { width: Width::Wide, no_headers: false };
+const AT_80: Screen = Screen {
+    width: Some(80),
+    ..Screen::PLAIN
+};
+const WIDE: Layout = Layout {
+    width: Width::Wide,
+    no_headers: false,
+};
 
 fn recorded(path: &str) -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(path)).unwrap()
+    std::fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/data")
+            .join(path),
+    )
+    .unwrap()
 }
 
 /// A StatefulSet with ordinals 1 to 3, all ready.
 fn set(name: &str, image: &str) -> Snapshot {
-    let container = ContainerSpec { name: "main".into(), image: image.to_owned(), ..ContainerSpec::default() };
-    let mut workload = Workload { replicas: 3, first_ordinal: 1, service: name.to_owned(), ..Workload::default() };
+    let container = ContainerSpec {
+        name: "main".into(),
+        image: image.to_owned(),
+        ..ContainerSpec::default()
+    };
+    let mut workload = Workload {
+        replicas: 3,
+        first_ordinal: 1,
+        service: name.to_owned(),
+        ..Workload::default()
+    };
     workload.meta.namespace = "shop".into();
     name.clone_into(&mut workload.meta.name);
     workload.meta.uid = "u".into();
     workload.template.containers = vec![container.clone()];
-    workload.claim_templates = vec![ClaimTemplate { name: "data".to_owned(), ..ClaimTemplate::default() }];
+    workload.claim_templates = vec![ClaimTemplate {
+        name: "data".to_owned(),
+        ..ClaimTemplate::default()
+    }];
     let pods = (1..=3).map(|ordinal| {
-        let ready = Condition { kind: "Ready".to_owned(), status: "True".to_owned(), ..Condition::default() };
+        let ready = Condition {
+            kind: "Ready".to_owned(),
+            status: "True".to_owned(),
+            ..Condition::default()
+        };
         let mut pod = Pod {
             phase: "Running".to_owned(),
             conditions: vec![ready],
             containers: vec![container.clone()],
-            claims: vec![("data".to_owned(), format!("data-{name}-{ordinal}").as_str().into())],
+            claims: vec![(
+                "data".to_owned(),
+                format!("data-{name}-{ordinal}").as_str().into(),
+            )],
             ip: Some(format!("127.0.0.2{ordinal}")),
             ..Pod::default()
         };
@@ -48,18 +78,33 @@ fn set(name: &str, image: &str) -> Snapshot {
         }];
         pod
     });
-    let mut snapshot = Snapshot { pods: pods.collect(), workloads: vec![workload], ..Snapshot::default() };
+    let mut snapshot = Snapshot {
+        pods: pods.collect(),
+        workloads: vec![workload],
+        ..Snapshot::default()
+    };
     add_related_objects(&mut snapshot, name);
     snapshot
 }
 
 /// Adds the Service, endpoints and PDB that prevent unrelated findings.
 fn add_related_objects(snapshot: &mut Snapshot, name: &str) {
-    let named = |name: &str| Meta { namespace: "shop".into(), name: name.to_owned(), ..Meta::default() };
-    let all = || Selector { labels: BTreeMap::from([("app".to_owned(), name.to_owned())]), expressions: Vec::new() };
+    let named = |name: &str| Meta {
+        namespace: "shop".into(),
+        name: name.to_owned(),
+        ..Meta::default()
+    };
+    let all = || Selector {
+        labels: BTreeMap::from([("app".to_owned(), name.to_owned())]),
+        expressions: Vec::new(),
+    };
     for pod in &mut snapshot.pods {
         pod.meta.labels = all().labels;
-        let claim = Claim { meta: named(pod.claims[0].1.as_str()), phase: "Bound".to_owned(), ..Claim::default() };
+        let claim = Claim {
+            meta: named(pod.claims[0].1.as_str()),
+            phase: "Bound".to_owned(),
+            ..Claim::default()
+        };
         snapshot.claims.push(claim);
         snapshot.endpoints.push(Endpoint {
             namespace: "shop".into(),
@@ -101,7 +146,11 @@ fn output(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
 }
 
 fn successful_answer(text: &str) -> Answer {
-    Answer::Ended { exit_code: 0, stdout: text.to_owned(), stderr: String::new() }
+    Answer::Ended {
+        exit_code: 0,
+        stdout: text.to_owned(),
+        stderr: String::new(),
+    }
 }
 
 /// A Cassandra ring in which only these pods responded.
@@ -111,33 +160,55 @@ fn cassandra(scene: &str, responding: &[&str]) -> Snapshot {
         let text = recorded(&format!("cassandra/5.0.6/{scene}-{pod}.txt"));
         for part in text.split("== ").skip(1) {
             let (id, text) = part.split_once('\n').unwrap();
-            snapshot.probes.push(output(pod, id, successful_answer(text)));
+            snapshot
+                .probes
+                .push(output(pod, id, successful_answer(text)));
         }
     }
-    add_probe_timeouts(snapshot, responding, &["cassandra-status", "cassandra-info"])
+    add_probe_timeouts(
+        snapshot,
+        responding,
+        &["cassandra-status", "cassandra-info"],
+    )
 }
 
 /// An OpenSearch cluster in which only these pods responded.
 fn opensearch(scene: &str, responding: &[&str]) -> Snapshot {
     let mut snapshot = set("os", "opensearchproject/opensearch:2.19.1");
     for pod in responding {
-        let text = recorded(&format!("elasticsearch/opensearch-2.19.1/{scene}-{pod}.txt"));
-        snapshot.probes.push(output(pod, "elasticsearch", successful_answer(&text)));
+        let text = recorded(&format!(
+            "elasticsearch/opensearch-2.19.1/{scene}-{pod}.txt"
+        ));
+        snapshot
+            .probes
+            .push(output(pod, "elasticsearch", successful_answer(&text)));
     }
     add_probe_timeouts(snapshot, responding, &["elasticsearch"])
 }
 
 fn add_probe_timeouts(mut snapshot: Snapshot, responding: &[&str], ids: &[&str]) -> Snapshot {
-    let pods: Vec<String> = snapshot.pods.iter().map(|pod| pod.meta.name.clone()).collect();
-    for pod in pods.iter().filter(|pod| !responding.contains(&pod.as_str())) {
+    let pods: Vec<String> = snapshot
+        .pods
+        .iter()
+        .map(|pod| pod.meta.name.clone())
+        .collect();
+    for pod in pods
+        .iter()
+        .filter(|pod| !responding.contains(&pod.as_str()))
+    {
         let failed = || Answer::Failed("no response within 5s".to_owned());
-        snapshot.probes.extend(ids.iter().map(|id| output(pod, id, failed())));
+        snapshot
+            .probes
+            .extend(ids.iter().map(|id| output(pod, id, failed())));
     }
     snapshot
 }
 
 fn render(snapshot: &Snapshot, layout: Layout) -> String {
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: None,
+    };
     let reports = analyze(snapshot, &criteria);
     status::render(&reports, layout, &AT_80)
 }
@@ -391,9 +462,15 @@ fn a_cluster_without_a_quorum() {
 
 #[test]
 fn the_list_reports_no_missing_primary_for_peer_clusters() {
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: None,
+    };
     let snapshot = opensearch("healthy", &["os-1", "os-2", "os-3"]);
-    let lines: Vec<_> = analyze(&snapshot, &criteria).iter().map(list::Line::of).collect();
+    let lines: Vec<_> = analyze(&snapshot, &criteria)
+        .iter()
+        .map(list::Line::of)
+        .collect();
     let text = list::render(&lines, list::Namespaces::Hidden, Layout::default(), &AT_80);
     assert!(text.contains("any") && !text.contains("NONE"), "{text}");
 }

@@ -1,5 +1,6 @@
-//! The planner's plans in the simulated cluster: the process dies after each of its operations, other people act, and the run is
-//! resumed or undone. The simulation checks after every request that at most one member is writable, and that no write is lost.
+//! The planner's plans in the simulated cluster: the process dies after each of its operations,
+//! other people act, and the run is resumed or undone. The simulation checks after every request
+//! that at most one member is writable, and that no write is lost.
 #![expect(clippy::print_stdout, reason = "a sweep prints its number of cases")]
 
 use std::time::Duration;
@@ -9,7 +10,9 @@ use kubectl_stateful::engine::AcceptedLoss;
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
-use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step};
+use kubectl_stateful::plan::{
+    AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step,
+};
 use kubectl_stateful::planner::{self, Migrate, Promote, ScaleDown, Situation};
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
@@ -17,7 +20,8 @@ use crate::support::sample::sample;
 use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
 use crate::support::simulation::{Act, FakeCluster, Fault, World};
 
-/// The acts between a crash and the continuation. Without any, the run continues before controllers have reacted.
+/// The acts between a crash and the continuation. Without any, the run continues before controllers
+/// have reacted.
 const MEANWHILE: &[&[Act]] = &[
     &[],
     &[Act::Wait],
@@ -57,7 +61,11 @@ enum Command {
 
 /// A command, the act before it is planned, and the parts of the summary after its run.
 const SCENARIOS: &[(Command, Act, &[&str])] = &[
-    (Command::ScaleDown, Act::Wait, &["primary with clients, replica"]),
+    (
+        Command::ScaleDown,
+        Act::Wait,
+        &["primary with clients, replica"],
+    ),
     (Command::Switchover(Fast, Selector), Act::Wait, &[PROMOTED]),
     (Command::Switchover(Fast, Label), Act::Wait, &[PROMOTED]),
     (Command::Switchover(Fast, Endpoint), Act::Wait, &[PROMOTED]),
@@ -71,17 +79,36 @@ const SCENARIOS: &[(Command, Act, &[&str])] = &[
         &["down, primary with clients, replica, fence, Retain policy, inactive slot"],
     ),
     (Command::Failover(Label), Act::Freeze, &[PROMOTED]),
-    (Command::Copy("db-0"), Act::Wait, &[MOVED, "cordon, retained PV"]),
-    (Command::Copy("db-2"), Act::Cordon(2), &["primary with clients, replica, replica on node-3, cordon, retained PV"]),
+    (
+        Command::Copy("db-0"),
+        Act::Wait,
+        &[MOVED, "cordon, retained PV"],
+    ),
+    (
+        Command::Copy("db-2"),
+        Act::Cordon(2),
+        &["primary with clients, replica, replica on node-3, cordon, retained PV"],
+    ),
     (Command::Reattach, Act::Wait, &[MOVED, "cordon"]),
     (Command::Reattach, Act::PowerOff, &[MOVED, "taint"]),
-    (Command::Cleanup(&Command::Copy("db-0")), Act::Wait, &[MOVED, "cordon"]),
-    (Command::Cleanup(&Command::Reattach), Act::PowerOff, &[MOVED]),
+    (
+        Command::Cleanup(&Command::Copy("db-0")),
+        Act::Wait,
+        &[MOVED, "cordon"],
+    ),
+    (
+        Command::Cleanup(&Command::Reattach),
+        Act::PowerOff,
+        &[MOVED],
+    ),
     (Command::PipeToNewPod, Act::Wait, &[HEALTHY]),
 ];
 
 fn situation(snapshot: &Snapshot) -> Situation<'_> {
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+    let criteria = Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: None,
+    };
     Situation::new(snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap()
 }
 
@@ -90,10 +117,18 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
     let situation = situation(&snapshot);
     let (id, now) = (RunId("one".to_owned()), snapshot.taken_at);
     let promote = |path, failover| {
-        let request = Promote { path, failover, verify_write: true, ..Promote::default() };
+        let request = Promote {
+            path,
+            failover,
+            verify_write: true,
+            ..Promote::default()
+        };
         planner::promote(&situation, &"db-1".into(), &request, id.clone(), now)
     };
-    let migration = Migrate { overrides: Overrides::Given(vec![Allow::Downtime]), ..Migrate::default() };
+    let migration = Migrate {
+        overrides: Overrides::Given(vec![Allow::Downtime]),
+        ..Migrate::default()
+    };
     let removal = ScaleDown {
         to: 2,
         to_zero: false,
@@ -110,12 +145,25 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
         Command::Cleanup(_) => planner::cleanup(&situation, &planner::Cleanup::default(), id, now),
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
-            let Effect::Pipe { from, description, .. } = plan.step(1).unwrap().effect.clone() else {
+            let Effect::Pipe {
+                from, description, ..
+            } = plan.step(1).unwrap().effect.clone()
+            else {
                 panic!("{plan:?}")
             };
             let (container, operation) = (from.container.clone(), from.operation.clone());
-            let effect = Effect::PipeToNewPod { from, member: "db-2".into(), container, description, operation };
-            let step = Step { effect, applied_when: AppliedWhen::Idempotent, ..annotate_step("") };
+            let effect = Effect::PipeToNewPod {
+                from,
+                member: "db-2".into(),
+                container,
+                description,
+                operation,
+            };
+            let step = Step {
+                effect,
+                applied_when: AppliedWhen::Idempotent,
+                ..annotate_step("")
+            };
             plan.with_phases([Phase::of([step])])
         }),
     };
@@ -124,11 +172,18 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
 
 /// Creates the world in which a command is planned.
 async fn prepare(cluster: &FakeCluster, command: Command, before: Act) -> World {
-    let routing =
-        if let Command::Switchover(_, routing) | Command::Failover(routing) = command { routing } else { Selector };
-    cluster
-        .world
-        .replace(World::postgres(routing, matches!(command, Command::Reattach | Command::Cleanup(Command::Reattach))));
+    let routing = if let Command::Switchover(_, routing) | Command::Failover(routing) = command {
+        routing
+    } else {
+        Selector
+    };
+    cluster.world.replace(World::postgres(
+        routing,
+        matches!(
+            command,
+            Command::Reattach | Command::Cleanup(Command::Reattach)
+        ),
+    ));
     cluster.world.borrow_mut().act(before);
     if let Command::Cleanup(migration) = command {
         assert_eq!(start(cluster, &plan(cluster, *migration)).await, End::Done);
@@ -139,13 +194,23 @@ async fn prepare(cluster: &FakeCluster, command: Command, before: Act) -> World 
 
 fn first_steps(plan: &Plan, count: usize) -> Plan {
     let cut = |(steps, phase): (std::ops::Range<usize>, &Phase)| {
-        phase.with(phase.steps.iter().take(count.saturating_sub(steps.start)).cloned())
+        phase.with(
+            phase
+                .steps
+                .iter()
+                .take(count.saturating_sub(steps.start))
+                .cloned(),
+        )
     };
     plan.clone().with_phases(plan.numbered_phases().map(cut))
 }
 
 fn entry(event: JournalEvent) -> JournalEntry {
-    JournalEntry { at: jiff::Timestamp::UNIX_EPOCH, author: "test".to_owned(), event }
+    JournalEntry {
+        at: jiff::Timestamp::UNIX_EPOCH,
+        author: "test".to_owned(),
+        event,
+    }
 }
 
 async fn start(cluster: &FakeCluster, plan: &Plan) -> End {
@@ -182,12 +247,23 @@ async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     if plan.phases.is_empty() && !plan.notes.is_empty() {
         return Err(plan.notes.join("; "));
     }
-    first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), |why| Err(why.to_string()))?;
+    first_step_blocker(&plan, cluster)
+        .await
+        .unwrap()
+        .map_or(Ok(()), |why| Err(why.to_string()))?;
     let primary = run.restored_primary();
-    primary.and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), pod)).map_or(Ok(()), Err)?;
+    primary
+        .and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), pod))
+        .map_or(Ok(()), Err)?;
     let result = outcome(start(cluster, &plan).await, &plan);
-    cluster.entries.borrow_mut().extend(result.is_err().then(|| entry(JournalEvent::Abandoned)));
-    run.apply_undo(&Run { plan, entries: cluster.entries.take() });
+    cluster
+        .entries
+        .borrow_mut()
+        .extend(result.is_err().then(|| entry(JournalEvent::Abandoned)));
+    run.apply_undo(&Run {
+        plan,
+        entries: cluster.entries.take(),
+    });
     result
 }
 
@@ -198,7 +274,11 @@ enum Recovery {
 }
 
 /// Tries the second command only if the first one fails. Returns the results in order.
-async fn recover(cluster: &FakeCluster, mut run: Run, order: [Recovery; 2]) -> Vec<(Recovery, Result<(), String>)> {
+async fn recover(
+    cluster: &FakeCluster,
+    mut run: Run,
+    order: [Recovery; 2],
+) -> Vec<(Recovery, Result<(), String>)> {
     let mut results = Vec::new();
     for recovery in order {
         match recovery {
@@ -219,7 +299,8 @@ fn final_summary(world: &mut World) -> String {
 /// The summary after an undo that cannot restore everything.
 fn incomplete_undo(command: Command) -> Option<&'static str> {
     match command {
-        // The plans announce it: a reattached member stays on its new node, and a node that is back is not tainted again.
+        // The plans announce it: a reattached member stays on its new node, and a node that is back
+        // is not tainted again.
         Command::Reattach | Command::Cleanup(Command::Reattach) => Some(MOVED),
         Command::ScaleDown
         | Command::Switchover(..)
@@ -231,7 +312,13 @@ fn incomplete_undo(command: Command) -> Option<&'static str> {
 }
 
 /// Returns the number of cases, and adds a line to `failures` for each that fails.
-async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str, failures: &mut Vec<String>) -> usize {
+async fn sweep(
+    cluster: &FakeCluster,
+    command: Command,
+    before: Act,
+    goal: &str,
+    failures: &mut Vec<String>,
+) -> usize {
     let initial = prepare(cluster, command, before).await;
     let (plan, initial_summary) = (plan(cluster, command), final_summary(&mut initial.clone()));
     let mut cases = 0;
@@ -242,13 +329,24 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
         cluster.clear_fault();
         let (mut crashed, run) = (cluster.world.take(), stored_run(cluster, &plan));
         if end != End::Died {
-            assert_eq!((end, final_summary(&mut crashed).as_str()), (End::Done, goal), "{command:?}");
+            assert_eq!(
+                (end, final_summary(&mut crashed).as_str()),
+                (End::Done, goal),
+                "{command:?}"
+            );
             println!("{command:?} after {before:?}: {point} crash points, {cases} cases");
             break;
         }
         // After the point of no return, both orders are the same case.
-        let orders = [[Recovery::Undo, Recovery::Resume], [Recovery::Resume, Recovery::Undo]];
-        let orders = &orders[..if run.irreversible_reason().is_some() { 1 } else { 2 }];
+        let orders = [
+            [Recovery::Undo, Recovery::Resume],
+            [Recovery::Resume, Recovery::Undo],
+        ];
+        let orders = &orders[..if run.irreversible_reason().is_some() {
+            1
+        } else {
+            2
+        }];
         // Rotated, so that the samples of different points have different acts.
         for acts in sample(MEANWHILE.iter().cycle().skip(point).take(MEANWHILE.len())) {
             let mut changed = crashed.clone();
@@ -261,9 +359,15 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
                 let mut world = cluster.world.take();
                 let is_undisturbed = matches!(acts, [] | [Act::Wait]);
                 world.settle();
-                // A manual promotion does not fence a failed primary, so that one must not come back.
-                let recovers = acts.contains(&Act::Hang(2)) && !matches!(before, Act::Freeze | Act::PowerOff);
-                let summary = if is_undisturbed || recovers { final_summary(&mut world) } else { world.summary() };
+                // A manual promotion does not fence a failed primary, so that one must not come
+                // back.
+                let recovers =
+                    acts.contains(&Act::Hang(2)) && !matches!(before, Act::Freeze | Act::PowerOff);
+                let summary = if is_undisturbed || recovers {
+                    final_summary(&mut world)
+                } else {
+                    world.summary()
+                };
                 let is_expected = match results.last().unwrap() {
                     (Recovery::Resume, Ok(())) => summary == goal,
                     (Recovery::Undo, Ok(())) => {
@@ -273,11 +377,13 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
                 };
                 // Once controllers have reacted, `resume` may only stop where it advises an undo.
                 let stopped = matches!((acts, &results[0]), ([Act::Wait], (Recovery::Resume, Err(why))) if !why.contains("`undo`"));
-                let unexpected = (is_undisturbed && !is_expected || stopped).then_some("unexpected end");
+                let unexpected =
+                    (is_undisturbed && !is_expected || stopped).then_some("unexpected end");
                 if let Some(problem) = world.writer.violation.or(unexpected) {
                     let last = &run.entries.last().unwrap().event;
                     failures.push(format!(
-                        "{problem}: {command:?} after {before:?}, crash {point} at {last:?}, {acts:?}, {results:?}: {summary}"
+                        "{problem}: {command:?} after {before:?}, crash {point} at {last:?}, \
+                         {acts:?}, {results:?}: {summary}"
                     ));
                 }
                 cases += 1;
@@ -289,23 +395,51 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
 
 /// Counts the variants of an enum in its source, so that a new one needs a scenario.
 fn count_variants(source: &str, name: &str) -> usize {
-    let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1.lines().take_while(|line| *line != "}");
-    body.filter(|line| line.strip_prefix("    ").is_some_and(|rest| rest.starts_with(char::is_uppercase))).count()
+    let body = source
+        .split_once(&format!("pub enum {name} {{"))
+        .unwrap()
+        .1
+        .lines()
+        .take_while(|line| *line != "}");
+    body.filter(|line| {
+        line.strip_prefix("    ")
+            .is_some_and(|rest| rest.starts_with(char::is_uppercase))
+    })
+    .count()
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
     let (cluster, mut failures, mut cases) = (FakeCluster::default(), Vec::new(), 0);
     for (command, before, goal) in SCENARIOS {
-        cases += Box::pin(sweep(&cluster, *command, *before, &goal.join(", "), &mut failures)).await;
+        cases += Box::pin(sweep(
+            &cluster,
+            *command,
+            *before,
+            &goal.join(", "),
+            &mut failures,
+        ))
+        .await;
     }
     println!("{cases} cases");
-    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
-    // The simulation has no revisions and drivers: `tests/scenes` has the four effects of rollouts, resizes and snapshots.
-    // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at every step, and `pooler.rs` a pause.
+    assert!(
+        failures.is_empty(),
+        "{} cases failed:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
+    // The simulation has no revisions and drivers: `tests/scenes` has the four effects of rollouts,
+    // resizes and snapshots. Its servers keep no data on volumes: `tests/live/exchange.rs` kills
+    // the exchange at every step, and `pooler.rs` a pause.
     let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 6;
     let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
-    assert_eq!((cluster.applied_effects.take().len(), cluster.applied_stages.take().len()), (effects, stages));
+    assert_eq!(
+        (
+            cluster.applied_effects.take().len(),
+            cluster.applied_stages.take().len()
+        ),
+        (effects, stages)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,14 +447,22 @@ async fn roles_count_as_known_only_right_after_the_run_has_paused_writes() {
     let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
     prepare(&cluster, command, Act::Wait).await;
     let plan = plan(&cluster, command);
-    let (paused, resumed) = (JournalEvent::Began { step: *plan.downtime().unwrap().start() }, JournalEvent::Resumed);
+    let (paused, resumed) = (
+        JournalEvent::Began {
+            step: *plan.downtime().unwrap().start(),
+        },
+        JournalEvent::Resumed,
+    );
     for (events, seconds, is_known) in [
         (vec![&resumed, &paused], 60, true),
         (vec![&paused], 3600, false),
         (vec![&paused, &resumed, &paused], 60, false),
         (vec![], 60, false),
     ] {
-        let run = Run { plan: plan.clone(), entries: events.into_iter().cloned().map(entry).collect() };
+        let run = Run {
+            plan: plan.clone(),
+            entries: events.into_iter().cloned().map(entry).collect(),
+        };
         assert_eq!(
             run.has_just_paused_writes(jiff::Timestamp::from_second(seconds).unwrap()),
             is_known,
@@ -330,7 +472,8 @@ async fn roles_count_as_known_only_right_after_the_run_has_paused_writes() {
     }
 }
 
-/// The repair gets no journal: a failover that has stopped after any of its steps leaves nothing else behind.
+/// The repair gets no journal: a failover that has stopped after any of its steps leaves nothing
+/// else behind.
 #[tokio::test(start_paused = true)]
 async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
     let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
@@ -345,13 +488,27 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
             (promotion + 2, 2, "replica, replica, primary with clients"),
         ] {
             cluster.world.replace(initial.clone());
-            assert_eq!(start(&cluster, &first_steps(&failover, steps)).await, End::Done);
+            assert_eq!(
+                start(&cluster, &first_steps(&failover, steps)).await,
+                End::Done
+            );
             cluster.world.borrow_mut().act(Act::Promote(to));
             cluster.world.borrow_mut().act(Act::Recover);
             let snapshot = cluster.snapshot();
             let (to, id) = (format!("db-{to}").into(), RunId("two".to_owned()));
-            let repair = planner::repair(&situation(&snapshot), &to, &Promote::default(), None, id, snapshot.taken_at);
-            assert_eq!(start(&cluster, &repair.unwrap().unwrap()).await, End::Done, "{before:?}, {steps} steps, {to}");
+            let repair = planner::repair(
+                &situation(&snapshot),
+                &to,
+                &Promote::default(),
+                None,
+                id,
+                snapshot.taken_at,
+            );
+            assert_eq!(
+                start(&cluster, &repair.unwrap().unwrap()).await,
+                End::Done,
+                "{before:?}, {steps} steps, {to}"
+            );
             let mut world = cluster.world.take();
             assert_eq!(
                 (final_summary(&mut world).as_str(), world.writer.violation),
@@ -368,7 +525,14 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
     prepare(&cluster, command, Act::Freeze).await;
     let failover = plan(&cluster, command);
-    assert_eq!(start(&cluster, &first_steps(&failover, failover.point_of_no_return().unwrap() + 2)).await, End::Done);
+    assert_eq!(
+        start(
+            &cluster,
+            &first_steps(&failover, failover.point_of_no_return().unwrap() + 2)
+        )
+        .await,
+        End::Done
+    );
     let abandoned = stored_run(&cluster, &failover);
     for act in [Act::Cordon(1), Act::DeletePod(1), Act::Promote(2)] {
         assert!(cluster.world.borrow_mut().act(act));
@@ -376,12 +540,38 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     let mut snapshot = cluster.snapshot();
     snapshot.pods.retain(|pod| pod.meta.name != "db-1");
     let repair = |request: Promote| {
-        let (id, request) = (RunId("two".to_owned()), Promote { last_fencing: Some(abandoned.clone()), ..request });
-        planner::repair(&situation(&snapshot), &"db-2".into(), &request, Some(&abandoned), id, snapshot.taken_at)
+        let (id, request) = (
+            RunId("two".to_owned()),
+            Promote {
+                last_fencing: Some(abandoned.clone()),
+                ..request
+            },
+        );
+        planner::repair(
+            &situation(&snapshot),
+            &"db-2".into(),
+            &request,
+            Some(&abandoned),
+            id,
+            snapshot.taken_at,
+        )
     };
-    let refusal = repair(Promote::default()).map(|plan| plan.map(|plan| plan.summary)).unwrap_err();
-    assert!(refusal.objections[0].measured.starts_with("db-1 was promoted"), "{refusal:?}");
-    assert!(repair(Promote { overrides: Overrides::Given(vec![Allow::UnknownRole]), ..Promote::default() }).is_ok());
+    let refusal = repair(Promote::default())
+        .map(|plan| plan.map(|plan| plan.summary))
+        .unwrap_err();
+    assert!(
+        refusal.objections[0]
+            .measured
+            .starts_with("db-1 was promoted"),
+        "{refusal:?}"
+    );
+    assert!(
+        repair(Promote {
+            overrides: Overrides::Given(vec![Allow::UnknownRole]),
+            ..Promote::default()
+        })
+        .is_ok()
+    );
 }
 
 /// `drain` passes the same overrides to the plans of all StatefulSets.
@@ -389,8 +579,18 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
 async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
     let (cluster, command) = (FakeCluster::default(), Command::Copy("db-0"));
     prepare(&cluster, command, Act::Wait).await;
-    let plan = Plan { accepted: vec![Rule::NotPromoted.unknown("").into()], ..plan(&cluster, command) };
-    let undo = planner::undo(&Run { plan, entries: Vec::new() }, RunId("two".to_owned()), jiff::Timestamp::UNIX_EPOCH);
+    let plan = Plan {
+        accepted: vec![Rule::NotPromoted.unknown("").into()],
+        ..plan(&cluster, command)
+    };
+    let undo = planner::undo(
+        &Run {
+            plan,
+            entries: Vec::new(),
+        },
+        RunId("two".to_owned()),
+        jiff::Timestamp::UNIX_EPOCH,
+    );
     assert_eq!(undo.accepted, []);
 }
 
@@ -411,21 +611,33 @@ async fn a_suspended_switchover_does_not_promote_while_another_role_is_unknown()
     };
     cluster.entries.replace(vec![entry(JournalEvent::Opened)]);
     let end = run_process(&cluster, &plan, &Interrupt::default(), &on_event).await;
-    assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
+    assert!(
+        format!("{end:?}").contains("the role of db-2 is unknown"),
+        "{end:?}"
+    );
     assert_eq!(cluster.world.take().writer.violation, None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_resumed_cleanup_keeps_the_old_volume_while_the_member_is_down() {
-    let (cluster, command) = (FakeCluster::default(), Command::Cleanup(&Command::Copy("db-0")));
+    let (cluster, command) = (
+        FakeCluster::default(),
+        Command::Cleanup(&Command::Copy("db-0")),
+    );
     prepare(&cluster, command, Act::Wait).await;
-    let mut run = Run { plan: plan(&cluster, command), entries: vec![entry(JournalEvent::Opened)] };
+    let mut run = Run {
+        plan: plan(&cluster, command),
+        entries: vec![entry(JournalEvent::Opened)],
+    };
     for act in [Act::Cordon(3), Act::DeletePod(0)] {
         assert!(cluster.world.borrow_mut().act(act));
     }
     let result = resume(&cluster, &mut run).await;
     let summary = cluster.world.take().summary();
-    assert!(result.is_err() && summary.contains("retained PV"), "{result:?}: {summary}");
+    assert!(
+        result.is_err() && summary.contains("retained PV"),
+        "{result:?}: {summary}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -433,8 +645,19 @@ async fn a_suspended_undo_does_not_restore_the_primary_while_another_role_is_unk
     let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
     prepare(&cluster, command, Act::Wait).await;
     let plan = plan(&cluster, command);
-    assert_eq!(start(&cluster, &first_steps(&plan, plan.point_of_no_return().unwrap())).await, End::Done);
-    let undo = planner::undo(&stored_run(&cluster, &plan), RunId("two".to_owned()), plan.made_at);
+    assert_eq!(
+        start(
+            &cluster,
+            &first_steps(&plan, plan.point_of_no_return().unwrap())
+        )
+        .await,
+        End::Done
+    );
+    let undo = planner::undo(
+        &stored_run(&cluster, &plan),
+        RunId("two".to_owned()),
+        plan.made_at,
+    );
     let on_event = |event| {
         if matches!(event, Event::Retrying { .. }) {
             for act in [Act::Promote(2), Act::Hang(2)] {
@@ -448,7 +671,10 @@ async fn a_suspended_undo_does_not_restore_the_primary_while_another_role_is_unk
     let mut world = cluster.world.take();
     world.act(Act::Recover);
     assert_eq!(world.writer.violation, None, "{end:?}");
-    assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
+    assert!(
+        format!("{end:?}").contains("the role of db-2 is unknown"),
+        "{end:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -458,12 +684,25 @@ async fn a_fence_is_in_effect_until_its_removal_is_done() {
     let plan = plan(&cluster, command);
     assert_eq!(start(&cluster, &plan).await, End::Done);
     let fences = |run: &Run| -> Vec<bool> {
-        let fenced = |effect: &Effect| if let Effect::Fence { fenced, .. } = effect { Some(*fenced) } else { None };
-        run.lasting_effects().into_iter().filter_map(fenced).collect()
+        let fenced = |effect: &Effect| {
+            if let Effect::Fence { fenced, .. } = effect {
+                Some(*fenced)
+            } else {
+                None
+            }
+        };
+        run.lasting_effects()
+            .into_iter()
+            .filter_map(fenced)
+            .collect()
     };
     let mut run = stored_run(&cluster, &plan);
     assert!(fences(&run).is_empty());
-    let step = plan.steps().position(|step| matches!(step.effect, Effect::Fence { fenced: false, .. })).unwrap();
-    run.entries.retain(|entry| entry.event != JournalEvent::Done { step });
+    let step = plan
+        .steps()
+        .position(|step| matches!(step.effect, Effect::Fence { fenced: false, .. }))
+        .unwrap();
+    run.entries
+        .retain(|entry| entry.event != JournalEvent::Done { step });
     assert_eq!(fences(&run), [true]);
 }

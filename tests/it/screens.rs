@@ -6,10 +6,22 @@ use kubectl_stateful::view::{Layout, Screen, Width, status, text};
 
 use crate::support::reports;
 
-const AT_80: Screen = Screen { width: Some(80), ..Screen::PLAIN };
-const AT_160: Screen = Screen { width: Some(160), ..Screen::PLAIN };
-const WIDE: Layout = Layout { width: Width::Wide, no_headers: false };
-const NO_HEADERS: Layout = Layout { width: Width::Default, no_headers: true };
+const AT_80: Screen = Screen {
+    width: Some(80),
+    ..Screen::PLAIN
+};
+const AT_160: Screen = Screen {
+    width: Some(160),
+    ..Screen::PLAIN
+};
+const WIDE: Layout = Layout {
+    width: Width::Wide,
+    no_headers: false,
+};
+const NO_HEADERS: Layout = Layout {
+    width: Width::Default,
+    no_headers: true,
+};
 
 fn screen(report: &Report, screen: Screen) -> String {
     status::render(std::slice::from_ref(report), Layout::default(), &screen)
@@ -61,7 +73,10 @@ fn a_healthy_database_at_160_columns() {
 
 #[test]
 fn a_healthy_database_in_colour() {
-    let coloured = Screen { colour: true, ..AT_80 };
+    let coloured = Screen {
+        colour: true,
+        ..AT_80
+    };
     insta::assert_snapshot!(visible(&screen(&reports::healthy(), coloured)), @"
     ^[1mstatefulset/db in shop: healthy, 3/3 ready^[0m
       ^[1msafe to stop: db-1 or db-2, one at a time^[0m
@@ -161,7 +176,10 @@ fn a_broken_database_at_80_columns() {
 
 #[test]
 fn a_broken_database_in_colour() {
-    let coloured = Screen { colour: true, ..AT_80 };
+    let coloured = Screen {
+        colour: true,
+        ..AT_80
+    };
     insta::assert_snapshot!(visible(&screen(&reports::broken(), coloured)), @"
     ^[1mstatefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for^[0m
       ^[1m5m^[0m
@@ -439,38 +457,78 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
 
 #[test]
 fn no_line_is_wider_than_the_terminal() {
-    for (width, report) in
-        [80, 100, 160].into_iter().flat_map(|width| reports::all().into_iter().map(move |report| (width, report)))
-    {
-        let text = screen(&report, Screen { width: Some(width), ..AT_80 });
+    for (width, report) in [80, 100, 160].into_iter().flat_map(|width| {
+        reports::all()
+            .into_iter()
+            .map(move |report| (width, report))
+    }) {
+        let text = screen(
+            &report,
+            Screen {
+                width: Some(width),
+                ..AT_80
+            },
+        );
         for line in text.lines().filter(|line| !is_unbreakable(line)) {
-            assert!(text::width(line) <= width, "{} columns: {line}", text::width(line));
+            assert!(
+                text::width(line) <= width,
+                "{} columns: {line}",
+                text::width(line)
+            );
         }
         let lines = [Line::of(&report)];
-        let text = list::render(&lines, Namespaces::Hidden, Layout::default(), &Screen { width: Some(width), ..AT_80 });
+        let text = list::render(
+            &lines,
+            Namespaces::Hidden,
+            Layout::default(),
+            &Screen {
+                width: Some(width),
+                ..AT_80
+            },
+        );
         for line in text.lines() {
-            assert!(text::width(line) <= width, "{} columns: {line}", text::width(line));
+            assert!(
+                text::width(line) <= width,
+                "{} columns: {line}",
+                text::width(line)
+            );
         }
     }
 }
 
 /// Whether a line may exceed the width: commands and single words are not wrapped.
 fn is_unbreakable(line: &str) -> bool {
-    ["kubectl ", "`"].iter().any(|start| line.trim_start().starts_with(start)) || !line.trim_start().contains(' ')
+    ["kubectl ", "`"]
+        .iter()
+        .any(|start| line.trim_start().starts_with(start))
+        || !line.trim_start().contains(' ')
 }
 
 #[test]
 fn colours_do_not_change_the_text() {
     for report in reports::all() {
-        let coloured = screen(&report, Screen { colour: true, ..AT_80 });
-        assert_eq!(anstream::adapter::strip_str(&coloured).to_string(), screen(&report, AT_80));
+        let coloured = screen(
+            &report,
+            Screen {
+                colour: true,
+                ..AT_80
+            },
+        );
+        assert_eq!(
+            anstream::adapter::strip_str(&coloured).to_string(),
+            screen(&report, AT_80)
+        );
     }
 }
 
 #[test]
 fn lines_have_no_trailing_blanks() {
     for report in reports::all() {
-        for text in [screen(&report, AT_80), screen(&report, Screen::PLAIN), status::render(&[report], WIDE, &AT_80)] {
+        for text in [
+            screen(&report, AT_80),
+            screen(&report, Screen::PLAIN),
+            status::render(&[report], WIDE, &AT_80),
+        ] {
             assert_eq!(text.lines().find(|line| line.ends_with(' ')), None);
             assert!(text.ends_with('\n') && !text.ends_with("\n\n"));
         }
@@ -480,5 +538,7 @@ fn lines_have_no_trailing_blanks() {
 #[test]
 fn piped_output_is_not_limited_to_a_width() {
     let plain = screen(&reports::long_names(), Screen::PLAIN);
-    assert!(plain.contains("data-a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2   12%    20Gi"));
+    assert!(plain.contains(
+        "data-a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2   12%    20Gi"
+    ));
 }

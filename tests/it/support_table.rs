@@ -20,20 +20,31 @@ fn read(file: &str) -> String {
 
 /// Lists the folders in a folder. A missing folder counts as empty.
 fn folders(path: &str) -> Vec<String> {
-    let entries = std::fs::read_dir(root().join(path)).into_iter().flatten().map(Result::unwrap);
+    let entries = std::fs::read_dir(root().join(path))
+        .into_iter()
+        .flatten()
+        .map(Result::unwrap);
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    folders.map(|entry| entry.file_name().into_string().unwrap()).collect()
+    folders
+        .map(|entry| entry.file_name().into_string().unwrap())
+        .collect()
 }
 
 /// Returns the lines of the first table in a text.
 fn table(text: &str) -> Vec<&str> {
-    text.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|')).collect()
+    text.lines()
+        .skip_while(|line| !line.starts_with('|'))
+        .take_while(|line| line.starts_with('|'))
+        .collect()
 }
 
 /// Splits a row of docs/support.md into the name of the engine and the other cells.
 fn row(line: &str) -> (&str, Vec<&str>) {
     let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-    let word = cells[0].split('`').nth(1).unwrap_or_else(|| panic!("a row must start with its `engine`: {line}"));
+    let word = cells[0]
+        .split('`')
+        .nth(1)
+        .unwrap_or_else(|| panic!("a row must start with its `engine`: {line}"));
     (word, cells[1..].to_vec())
 }
 
@@ -44,29 +55,51 @@ fn rows(text: &str) -> Vec<(&str, Vec<&str>)> {
 
 /// Whether a cell links to a live test, of any depth.
 fn is_live(cell: &str) -> bool {
-    ["[core", "[live", "[supplied"].iter().any(|depth| cell.starts_with(depth))
+    ["[core", "[live", "[supplied"]
+        .iter()
+        .any(|depth| cell.starts_with(depth))
 }
 
 /// Returns the error in a cell, if there is one.
 fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
     if is_live(cell) {
-        let module = cell.trim_end_matches(']').rsplit('[').next().unwrap_or_default();
-        if cell.starts_with("[core") && !read("tests/live/core").contains(&format!("\n{module}::")) {
+        let module = cell
+            .trim_end_matches(']')
+            .rsplit('[')
+            .next()
+            .unwrap_or_default();
+        if cell.starts_with("[core") && !read("tests/live/core").contains(&format!("\n{module}::"))
+        {
             return Some(format!("tests/live/core has no test of {module}"));
         }
         let file = format!("tests/live/{module}.rs");
         let exists = root().join(&file).exists();
         let runs = read("tests/live/main.rs").contains(&format!("\nmod {module};\n"));
-        let is_linked = text.contains(&format!("\n[{module}]: {}/blob/main/{file}\n", env!("CARGO_PKG_REPOSITORY")));
-        return (!exists || !runs || !is_linked).then(|| format!("live test {module} or the link to it is missing"));
+        let is_linked = text.contains(&format!(
+            "\n[{module}]: {}/blob/main/{file}\n",
+            env!("CARGO_PKG_REPOSITORY")
+        ));
+        return (!exists || !runs || !is_linked)
+            .then(|| format!("live test {module} or the link to it is missing"));
     }
     if let Some(version) = cell.strip_prefix("recorded ") {
         // Recordings of a fork have its name as a prefix: `opensearch-2.19.1`.
-        let is_version = |folder: &str| folder == version || folder.ends_with(&format!("-{version}"));
-        let is_recorded = folders(&format!("tests/data/{engine}")).iter().any(|folder| is_version(folder));
+        let is_version =
+            |folder: &str| folder == version || folder.ends_with(&format!("-{version}"));
+        let is_recorded = folders(&format!("tests/data/{engine}"))
+            .iter()
+            .any(|folder| is_version(folder));
         return (!is_recorded).then(|| "the recording is missing in tests/data".to_owned());
     }
-    let known = ["documented", "by hand", "refused", "not needed", "not tried", "-"].contains(&cell);
+    let known = [
+        "documented",
+        "by hand",
+        "refused",
+        "not needed",
+        "not tried",
+        "-",
+    ]
+    .contains(&cell);
     (!known).then(|| "it has a value that docs/support.md does not explain".to_owned())
 }
 
@@ -87,18 +120,37 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
 fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     let text = read("docs/support.md");
     for (engine, cells) in rows(&text) {
-        let proof = if cells[SCALE_DOWN] == "refused" { cells[MIGRATE] } else { cells[SCALE_DOWN] };
-        assert_eq!(by_name(engine).unwrap().is_verified, is_live(proof), "{engine}");
+        let proof = if cells[SCALE_DOWN] == "refused" {
+            cells[MIGRATE]
+        } else {
+            cells[SCALE_DOWN]
+        };
+        assert_eq!(
+            by_name(engine).unwrap().is_verified,
+            is_live(proof),
+            "{engine}"
+        );
     }
 }
 
 #[test]
 fn the_table_names_the_versions_of_kubernetes_that_the_test_cluster_runs() {
-    let after = |file, start| read(file).split_once(start).unwrap().1.split_whitespace().next().unwrap().to_owned();
-    let [oldest, default] =
-        ["KUBERNETES_OLDEST=", "KUBERNETES_DEFAULT="].map(|name| after("tests/cluster/lib/binary.sh", name));
+    let after = |file, start| {
+        read(file)
+            .split_once(start)
+            .unwrap()
+            .1
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .to_owned()
+    };
+    let [oldest, default] = ["KUBERNETES_OLDEST=", "KUBERNETES_DEFAULT="]
+        .map(|name| after("tests/cluster/lib/binary.sh", name));
     let newest = after("tests/cluster/modules/core/go.mod", "k8s.io/kubernetes v");
-    let rows = format!("| Kubernetes {default} | core and live |\n| Kubernetes {oldest}, {newest} | the core,");
+    let rows = format!(
+        "| Kubernetes {default} | core and live |\n| Kubernetes {oldest}, {newest} | the core,"
+    );
     assert!(read("docs/support.md").contains(&rows), "{rows}");
 }
 
@@ -106,16 +158,25 @@ fn the_table_names_the_versions_of_kubernetes_that_the_test_cluster_runs() {
 fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
     let readme = read("README.md");
     for engine in ENGINES.iter().filter(|engine| !engine.is_generic()) {
-        let lists =
-            |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
+        let lists = |line: &&str| {
+            line.split(['|', ','])
+                .any(|name| engine.title.split(", ").next() == Some(name.trim()))
+        };
         let line = table(readme.split_once("## What works").unwrap().1)
             .into_iter()
             .find(lists)
             .unwrap_or_else(|| panic!("{} is missing", engine.title));
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let can_promote = engine.promoter.is_some()
-            || !matches!(engine.leader_transfer, LeaderTransfer::Unknown | LeaderTransfer::Manual(_));
-        assert_eq!((cells[3].starts_with("yes"), cells[4] != "-"), (engine.is_verified, can_promote), "{line}");
+            || !matches!(
+                engine.leader_transfer,
+                LeaderTransfer::Unknown | LeaderTransfer::Manual(_)
+            );
+        assert_eq!(
+            (cells[3].starts_with("yes"), cells[4] != "-"),
+            (engine.is_verified, can_promote),
+            "{line}"
+        );
     }
 }
 
@@ -123,9 +184,12 @@ fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
 fn every_engine_has_a_page_with_the_same_sections() {
     for engine in ENGINES {
         let page = read(&format!("docs/engines/{}.md", engine.name));
-        let sections: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("## ")).collect();
-        let expected =
-            "Recognition, What is measured, Credentials, Changes, What is refused, Guarantees, What was tested";
+        let sections: Vec<&str> = page
+            .lines()
+            .filter_map(|line| line.strip_prefix("## "))
+            .collect();
+        let expected = "Recognition, What is measured, Credentials, Changes, What is refused, \
+                        Guarantees, What was tested";
         assert_eq!(sections.join(", "), expected, "{}", engine.name);
     }
 }

@@ -7,7 +7,11 @@ use crate::support::{Namespace, eventually, proves, with_read_set, workload};
 fn wait_for_headline(namespace: &Namespace, headline: &str) {
     eventually(headline, || {
         let status = namespace.stateful(&["status", "db-read", "--check"]);
-        if status.code == 0 && status.stdout.contains(headline) { Ok(()) } else { Err(status.combined()) }
+        if status.code == 0 && status.stdout.contains(headline) {
+            Ok(())
+        } else {
+            Err(status.combined())
+        }
     });
 }
 
@@ -15,22 +19,45 @@ fn wait_for_headline(namespace: &Namespace, headline: &str) {
 fn postgresql_in_two_statefulsets_is_switched_over_and_scaled_down_as_one_database() {
     let namespace = Namespace::new("two-sets");
     namespace.start(&with_read_set(&workload("postgres")), "db-read", 2);
-    wait_for_headline(&namespace, "3/3 ready; safe to stop: db-read-0 or db-read-1, one at a time");
-    namespace.sql("db-0", "CREATE TABLE written (n bigint PRIMARY KEY, through text)");
+    wait_for_headline(
+        &namespace,
+        "3/3 ready; safe to stop: db-read-0 or db-read-1, one at a time",
+    );
+    namespace.sql(
+        "db-0",
+        "CREATE TABLE written (n bigint PRIMARY KEY, through text)",
+    );
     let writer = Writer::begin_through(&namespace, "db-read-0", "0");
 
     namespace.changes(&["promote", "db-read", "--to", "db-read-1", "--yes"]);
     assert_eq!(service_target(&namespace), "db-read-1");
     writer.until_more();
-    namespace.refuses(&["scale-down", "db-read", "--by", "1"], &["db-read-1 is the primary"]);
-    namespace.refuses(&["scale-down", "db", "--replicas", "0", "--to-zero"], &["may wait for db-0 when they start"]);
+    namespace.refuses(
+        &["scale-down", "db-read", "--by", "1"],
+        &["db-read-1 is the primary"],
+    );
+    namespace.refuses(
+        &["scale-down", "db", "--replicas", "0", "--to-zero"],
+        &["may wait for db-0 when they start"],
+    );
     namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
     writer.until_more();
     assert_nothing_lost(&namespace, "db-0", &writer.end());
     proves("the primary role moves to another StatefulSet and back without a lost write");
 
     namespace.changes(&["scale-down", "db-read", "--by", "1", "--yes"]);
-    assert_eq!(namespace.sql("db-0", "SELECT slot_name FROM pg_replication_slots").trim(), "db_read_0");
-    namespace.refuses(&["scale-down", "db-read", "--by", "1", "--to-zero"], &["only the primary would remain"]);
-    proves("a standby of the second StatefulSet is removed with its slot in the first one, but not the last standby");
+    assert_eq!(
+        namespace
+            .sql("db-0", "SELECT slot_name FROM pg_replication_slots")
+            .trim(),
+        "db_read_0"
+    );
+    namespace.refuses(
+        &["scale-down", "db-read", "--by", "1", "--to-zero"],
+        &["only the primary would remain"],
+    );
+    proves(
+        "a standby of the second StatefulSet is removed with its slot in the first one, but not \
+         the last standby",
+    );
 }

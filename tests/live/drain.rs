@@ -2,7 +2,9 @@
 
 use std::time::Instant;
 
-use crate::support::{CommandResult, Database, MARIADB, Node, POSTGRES, REDIS, command, proves, run};
+use crate::support::{
+    CommandResult, Database, MARIADB, Node, POSTGRES, REDIS, command, proves, run,
+};
 
 fn shell(line: &str) -> CommandResult {
     println!("$ {line}");
@@ -12,15 +14,21 @@ fn shell(line: &str) -> CommandResult {
 /// The command that a drain prints after a label.
 #[track_caller]
 fn printed<'o>(output: &'o CommandResult, label: &str) -> &'o str {
-    let line = output.stderr.lines().find_map(|line| line.trim_start().strip_prefix(label));
-    line.unwrap_or_else(|| panic!("no {label}: {output:?}")).trim()
+    let line = output
+        .stderr
+        .lines()
+        .find_map(|line| line.trim_start().strip_prefix(label));
+    line.unwrap_or_else(|| panic!("no {label}: {output:?}"))
+        .trim()
 }
 
 #[test]
 fn all_nodes_are_drained_in_turn_under_three_databases() {
     let by_ordinal = crate::exchange::postgres("local-path");
     let databases = [
-        Database::install(POSTGRES.by_name(), "loop", |namespace| namespace.apply(&by_ordinal)),
+        Database::install(POSTGRES.by_name(), "loop", |namespace| {
+            namespace.apply(&by_ordinal)
+        }),
         Database::start(MARIADB, "loop"),
         Database::start_on(REDIS, "network", "loop"),
     ];
@@ -30,14 +38,29 @@ fn all_nodes_are_drained_in_turn_under_three_databases() {
         let drained = run("kubectl-stateful", &["drain", name, "--yes"]);
         assert_eq!(drained.code, 0, "{drained:?}");
         println!("{}", drained.combined());
-        let selection =
-            ["-A", "-l", "statefulset.kubernetes.io/pod-name", &format!("--field-selector=spec.nodeName={name}")];
-        assert_eq!(run("kubectl", &[&["get", "pods", "-o", "name"], &selection[..]].concat()).ok(), "");
+        let selection = [
+            "-A",
+            "-l",
+            "statefulset.kubernetes.io/pod-name",
+            &format!("--field-selector=spec.nodeName={name}"),
+        ];
+        assert_eq!(
+            run(
+                "kubectl",
+                &[&["get", "pods", "-o", "name"], &selection[..]].concat()
+            )
+            .ok(),
+            ""
+        );
         for db in &databases {
             db.until_written(2);
         }
         // The clients have no controller, and must keep their records.
-        shell(&format!("{} --pod-selector run!=client", printed(&drained, "other pods"))).ok();
+        shell(&format!(
+            "{} --pod-selector run!=client",
+            printed(&drained, "other pods")
+        ))
+        .ok();
         println!("{}", shell(printed(&drained, "afterwards")).ok());
         proves(format!(
             "{name} was drained, all databases accepted writes, and all were healthy after {:.0?}",
@@ -58,9 +81,14 @@ fn a_drain_that_is_killed_continues_when_it_is_typed_again() {
     db.kill_at(&format!("drain {} -o wide", node.name), "point service");
 
     let drained = run("kubectl-stateful", &["drain", &node.name, "--yes"]);
-    assert!(drained.code == 0 && drained.stdout.contains("is ready for maintenance"), "{drained:?}");
+    assert!(
+        drained.code == 0 && drained.stdout.contains("is ready for maintenance"),
+        "{drained:?}"
+    );
     db.namespace.until_unscheduled("db-0");
-    let waited = db.namespace.stateful(&["status", "--wait", "--timeout", "2s"]);
+    let waited = db
+        .namespace
+        .stateful(&["status", "--wait", "--timeout", "2s"]);
     assert_eq!(waited.code, 8, "{waited:?}");
     shell(printed(&drained, "afterwards")).ok();
     assert_ne!(db.assert_healthy("a drain that was killed"), "db-0");

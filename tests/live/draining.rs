@@ -1,16 +1,24 @@
-//! Scale-down of engines that must be drained first: no data is lost, and a removal that would lose replicas is refused.
+//! Scale-down of engines that must be drained first: no data is lost, and a removal that would lose
+//! replicas is refused.
 
 use std::collections::BTreeSet;
 
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload};
+use crate::support::{
+    BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload,
+};
 
 /// The first query in a pod of Cassandra starts a JVM, and the machine is busy.
 const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
 fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::support::CommandResult {
-    let words: Vec<&str> = ["scale-down", set].iter().chain(flags).chain(&LONG_PROBE_TIMEOUT).copied().collect();
+    let words: Vec<&str> = ["scale-down", set]
+        .iter()
+        .chain(flags)
+        .chain(&LONG_PROBE_TIMEOUT)
+        .copied()
+        .collect();
     namespace.stateful(&words)
 }
 
@@ -22,42 +30,81 @@ fn opensearch(namespace: &Namespace, words: &[&str]) -> String {
 
 /// Returns the value of a setting; an empty one resets it.
 fn value(text: &str) -> serde_json::Value {
-    if text.is_empty() { serde_json::Value::Null } else { text.into() }
+    if text.is_empty() {
+        serde_json::Value::Null
+    } else {
+        text.into()
+    }
 }
 
 /// Whether the cluster has this number of nodes, and each data node is safe to stop.
 fn is_green(report: &serde_json::Value, nodes: usize) -> bool {
-    let is_safe = |row: &serde_json::Value| row["safe"]["answer"] == "yes" || row["pod"].to_string().contains("master");
+    let is_safe = |row: &serde_json::Value| {
+        row["safe"]["answer"] == "yes" || row["pod"].to_string().contains("master")
+    };
     report["head"]["ready"] == nodes
         && rows(report).len() == nodes
-        && rows(report).iter().all(|row| row["role"]["value"] == "peer" && is_safe(row))
+        && rows(report)
+            .iter()
+            .all(|row| row["role"]["value"] == "peer" && is_safe(row))
 }
 
-/// Migrates a node. Without a delay, as configured here, its shards would be allocated to the other nodes at once.
+/// Migrates a node. Without a delay, as configured here, its shards would be allocated to the other
+/// nodes at once.
 fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
     let index = |timeout: &str| {
-        let settings = serde_json::json!({"index.unassigned.node_left.delayed_timeout": value(timeout)}).to_string();
-        opensearch(namespace, &["-XPUT", "localhost:9200/shop/_settings", "-d", &settings]);
+        let settings =
+            serde_json::json!({"index.unassigned.node_left.delayed_timeout": value(timeout)})
+                .to_string();
+        opensearch(
+            namespace,
+            &["-XPUT", "localhost:9200/shop/_settings", "-d", &settings],
+        );
     };
     index("0s");
     let well = |report: &serde_json::Value| is_green(report, 4);
     namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", well);
     let places = || {
         let output = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
-        output.split_whitespace().collect::<Vec<_>>().chunks(2).map(|pair| pair.join(" ")).collect::<BTreeSet<_>>()
+        output
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .chunks(2)
+            .map(|pair| pair.join(" "))
+            .collect::<BTreeSet<_>>()
     };
-    let settings = || opensearch(namespace, &["localhost:9200/_cluster/settings?flat_settings=true"]);
+    let settings = || {
+        opensearch(
+            namespace,
+            &["localhost:9200/_cluster/settings?flat_settings=true"],
+        )
+    };
     let before = (places(), settings());
-    assert!(before.0.iter().any(|place| place.ends_with("os-data-2")), "{before:?}");
+    assert!(
+        before.0.iter().any(|place| place.ends_with("os-data-2")),
+        "{before:?}"
+    );
     let done = migrate_member(namespace, "os-data-2", &LONG_PROBE_TIMEOUT);
-    restart(namespace, "os-data", &[&["os-data-1"][..], &LONG_PROBE_TIMEOUT].concat());
-    assert_eq!((places(), settings()), before, "the same shards on every node, and no changed setting: {done}");
+    restart(
+        namespace,
+        "os-data",
+        &[&["os-data-1"][..], &LONG_PROBE_TIMEOUT].concat(),
+    );
+    assert_eq!(
+        (places(), settings()),
+        before,
+        "the same shards on every node, and no changed setting: {done}"
+    );
     namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
-    assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
+    assert!(
+        count.contains("\"count\":200") && count.contains("\"failed\":0"),
+        "{count}"
+    );
     index("");
     proves(format!(
-        "OpenSearch's os-data-2 was migrated with its shards, and none was allocated to other nodes: {done}"
+        "OpenSearch's os-data-2 was migrated with its shards, and none was allocated to other \
+         nodes: {done}"
     ));
 }
 
@@ -70,23 +117,67 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     a_cluster_manager_is_removed(&namespace);
     opensearch(
         &namespace,
-        &["-XPUT", "localhost:9200/shop", "-d", r#"{"settings":{"number_of_shards":3,"number_of_replicas":2}}"#],
+        &[
+            "-XPUT",
+            "localhost:9200/shop",
+            "-d",
+            r#"{"settings":{"number_of_shards":3,"number_of_replicas":2}}"#,
+        ],
     );
-    let lines = (0..200).map(|n| format!("{{\"index\":{{}}}}\n{{\"n\":{n}}}\n")).collect::<Vec<_>>().concat();
-    opensearch(&namespace, &["-XPOST", "localhost:9200/shop/_bulk?refresh=true", "--data-binary", &lines]);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| is_green(report, 4));
+    let lines = (0..200)
+        .map(|n| format!("{{\"index\":{{}}}}\n{{\"n\":{n}}}\n"))
+        .collect::<Vec<_>>()
+        .concat();
+    opensearch(
+        &namespace,
+        &[
+            "-XPOST",
+            "localhost:9200/shop/_bulk?refresh=true",
+            "--data-binary",
+            &lines,
+        ],
+    );
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| {
+        is_green(report, 4)
+    });
 
-    let down = ["scale-down", "os-data", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&down, &["2 data nodes would remain", "index shop needs 3 data nodes"]);
+    let down = [
+        "scale-down",
+        "os-data",
+        "--by",
+        "1",
+        LONG_PROBE_TIMEOUT[0],
+        LONG_PROBE_TIMEOUT[1],
+    ];
+    namespace.refuses(
+        &down,
+        &["2 data nodes would remain", "index shop needs 3 data nodes"],
+    );
     proves("if an index has as many copies as there are data nodes, none of them is removed");
 
-    opensearch(&namespace, &["-XPUT", "localhost:9200/shop/_settings", "-d", r#"{"index":{"number_of_replicas":1}}"#]);
+    opensearch(
+        &namespace,
+        &[
+            "-XPUT",
+            "localhost:9200/shop/_settings",
+            "-d",
+            r#"{"index":{"number_of_replicas":1}}"#,
+        ],
+    );
     let marks = |[enabled, low, high]: [&str; 3]| {
         let body = serde_json::json!({"transient": {"cluster.routing.allocation.disk": {
             "threshold_enabled": value(enabled),
             "watermark": {"low": value(low), "high": value(high), "flood_stage": value(high)},
         }}});
-        opensearch(&namespace, &["-XPUT", "localhost:9200/_cluster/settings", "-d", &body.to_string()]);
+        opensearch(
+            &namespace,
+            &[
+                "-XPUT",
+                "localhost:9200/_cluster/settings",
+                "-d",
+                &body.to_string(),
+            ],
+        );
     };
     marks(["true", "1%", "99%"]);
     namespace.refuses(&down, &["of shards must move", "low 1%, high 99%"]);
@@ -97,37 +188,76 @@ fn opensearch_shards_move_before_a_node_is_removed() {
 
     namespace.changes(&[&down[..], &["--yes"]].concat());
     let count = opensearch(&namespace, &["localhost:9200/shop/_count"]);
-    assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
+    assert!(
+        count.contains("\"count\":200") && count.contains("\"failed\":0"),
+        "{count}"
+    );
     assert_no_exclusions(&namespace);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two data nodes", |report| is_green(report, 3));
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two data nodes", |report| {
+        is_green(report, 3)
+    });
     proves("OpenSearch 3 -> 2 data nodes: every document exists, and no exclusion remains");
 
     namespace.changes(&["undo", "os-master", "--yes"]);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three data nodes again", |report| is_green(report, 4));
-    proves("OpenSearch 2 -> 3 data nodes: undo adds the node again, by the name of the other StatefulSet");
+    namespace.until_with(
+        "os",
+        &LONG_PROBE_TIMEOUT,
+        "three data nodes again",
+        |report| is_green(report, 4),
+    );
+    proves(
+        "OpenSearch 2 -> 3 data nodes: undo adds the node again, by the name of the other \
+         StatefulSet",
+    );
 }
 
 #[track_caller]
 fn assert_no_exclusions(namespace: &Namespace) {
     let settings = opensearch(namespace, &["localhost:9200/_cluster/settings"]);
     assert!(!settings.contains("exclude"), "{settings}");
-    let voters =
-        opensearch(namespace, &["localhost:9200/_cluster/state/metadata?filter_path=**.voting_config_exclusions"]);
-    assert!(voters.contains("\"voting_config_exclusions\":[]"), "{voters}");
+    let voters = opensearch(
+        namespace,
+        &["localhost:9200/_cluster/state/metadata?filter_path=**.voting_config_exclusions"],
+    );
+    assert!(
+        voters.contains("\"voting_config_exclusions\":[]"),
+        "{voters}"
+    );
 }
 
 /// Removes the only voter: the cluster survives only if its vote has moved first.
 fn a_cluster_manager_is_removed(namespace: &Namespace) {
-    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "only the voter is not safe to stop", |report| {
-        is_green(report, 5) && row(report, "os-master-1")["safe"].to_string().contains("0 of 1 voter would remain")
-    });
-    let down = ["scale-down", "os-master", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&down, &["1 master-eligible node would remain", "--allow redundancy"]);
+    namespace.until_with(
+        "os-data",
+        &LONG_PROBE_TIMEOUT,
+        "only the voter is not safe to stop",
+        |report| {
+            is_green(report, 5)
+                && row(report, "os-master-1")["safe"]
+                    .to_string()
+                    .contains("0 of 1 voter would remain")
+        },
+    );
+    let down = [
+        "scale-down",
+        "os-master",
+        "--by",
+        "1",
+        LONG_PROBE_TIMEOUT[0],
+        LONG_PROBE_TIMEOUT[1],
+    ];
+    namespace.refuses(
+        &down,
+        &["1 master-eligible node would remain", "--allow redundancy"],
+    );
     namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert_no_exclusions(namespace);
     let last = [&down[..], &["--allow", "redundancy", "--to-zero"]].concat();
     namespace.refuses(&last, &["no master-eligible node would remain"]);
-    proves("OpenSearch 2 -> 1 cluster managers: the vote moves first; data nodes do not count for the quorum");
+    proves(
+        "OpenSearch 2 -> 1 cluster managers: the vote moves first; data nodes do not count for the \
+         quorum",
+    );
 }
 
 fn cql(namespace: &Namespace, statement: &str) -> String {
@@ -136,90 +266,181 @@ fn cql(namespace: &Namespace, statement: &str) -> String {
 
 /// Whether there are three nodes, each of them safe to stop.
 fn is_healthy(report: &serde_json::Value) -> bool {
-    rows(report).len() == 3 && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
+    rows(report).len() == 3
+        && rows(report)
+            .iter()
+            .all(|row| row["safe"]["answer"] == "yes")
 }
 
 /// Migrates a node while clients write.
 fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
     // With a lower replication factor, a quorum would be missing while a node is down.
-    cql(namespace, "CREATE KEYSPACE moved WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}");
+    cql(
+        namespace,
+        "CREATE KEYSPACE moved WITH replication = {'class': 'SimpleStrategy', \
+         'replication_factor': 3}",
+    );
     cql(namespace, "CREATE TABLE moved.written (n int PRIMARY KEY)");
-    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring", is_healthy);
-    let clients = BackgroundLoops { namespace, pod: "ca-0", container: "cassandra" };
+    namespace.until_with(
+        "ca",
+        &LONG_PROBE_TIMEOUT,
+        "three nodes in one ring",
+        is_healthy,
+    );
+    let clients = BackgroundLoops {
+        namespace,
+        pod: "ca-0",
+        container: "cassandra",
+    };
     clients.begin(
-        "n=$((${n-0} + 1)); cqlsh -e \"CONSISTENCY QUORUM; INSERT INTO moved.written (n) VALUES ($n)\" && echo $n >>/tmp/acknowledged; sleep 2",
+        "n=$((${n-0} + 1)); cqlsh -e \"CONSISTENCY QUORUM; INSERT INTO moved.written (n) VALUES \
+         ($n)\" && echo $n >>/tmp/acknowledged; sleep 2",
     );
     clients.until_written(3);
-    let host = || namespace.exec("ca-2", &["cqlsh", "-e", "SELECT host_id FROM system.local"]).ok();
-    let uids = || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
+    let host = || {
+        namespace
+            .exec("ca-2", &["cqlsh", "-e", "SELECT host_id FROM system.local"])
+            .ok()
+    };
+    let uids =
+        || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
     let (host_before, others_before) = (host(), uids());
     let done = migrate_member(namespace, "ca-2", &LONG_PROBE_TIMEOUT);
-    assert!(restart(namespace, "ca", &[&["ca-2"][..], &LONG_PROBE_TIMEOUT].concat()).contains("nodetool drain"));
+    assert!(
+        restart(
+            namespace,
+            "ca",
+            &[&["ca-2"][..], &LONG_PROBE_TIMEOUT].concat()
+        )
+        .contains("nodetool drain")
+    );
     clients.until_written(3);
     clients.end();
-    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring again", is_healthy);
-    assert_eq!((host(), uids()), (host_before, others_before), "the same host ID; no other node was down");
+    namespace.until_with(
+        "ca",
+        &LONG_PROBE_TIMEOUT,
+        "three nodes in one ring again",
+        is_healthy,
+    );
+    assert_eq!(
+        (host(), uids()),
+        (host_before, others_before),
+        "the same host ID; no other node was down"
+    );
     let there = cql(namespace, "CONSISTENCY ALL; SELECT n FROM moved.written");
-    let there: BTreeSet<u64> = there.lines().filter_map(|line| line.trim().parse().ok()).collect();
+    let there: BTreeSet<u64> = there
+        .lines()
+        .filter_map(|line| line.trim().parse().ok())
+        .collect();
     let acknowledged = clients.acknowledged();
     let lost: Vec<_> = acknowledged.difference(&there).collect();
     assert!(lost.is_empty(), "{lost:?} of {acknowledged:?}");
     cql(namespace, "DROP KEYSPACE moved");
-    proves(format!("Cassandra's ca-2 was migrated: all {} acknowledged writes exist; {done}", acknowledged.len()));
+    proves(format!(
+        "Cassandra's ca-2 was migrated: all {} acknowledged writes exist; {done}",
+        acknowledged.len()
+    ));
 }
 
 #[test]
 fn cassandra_nodes_are_migrated_and_decommissioned() {
     let namespace = Namespace::new("cassandra");
     namespace.start(&workload("cassandra"), "ca", 3);
-    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring", is_healthy);
+    namespace.until_with(
+        "ca",
+        &LONG_PROBE_TIMEOUT,
+        "three nodes in one ring",
+        is_healthy,
+    );
     a_node_is_migrated_with_its_rows(&namespace);
     a_node_is_decommissioned(&namespace);
 }
 
 fn a_node_is_decommissioned(namespace: &Namespace) {
-    cql(namespace, "CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}");
-    cql(namespace, "CREATE TABLE shop.t (id int PRIMARY KEY, v text)");
+    cql(
+        namespace,
+        "CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': \
+         2}",
+    );
+    cql(
+        namespace,
+        "CREATE TABLE shop.t (id int PRIMARY KEY, v text)",
+    );
     let inserts = (0..200).map(|n| format!("INSERT INTO shop.t (id, v) VALUES ({n}, 'v'); "));
     let inserts = inserts.collect::<Vec<_>>().concat();
     cql(namespace, &inserts);
 
     let refused = scale_down(namespace, "ca", &["--by", "1", "--yes"]);
     assert_eq!(refused.code, 4, "{refused:?}");
-    assert!(refused.stderr.contains("keyspace system_distributed has replication factor 3"), "{}", refused.stderr);
+    assert!(
+        refused
+            .stderr
+            .contains("keyspace system_distributed has replication factor 3"),
+        "{}",
+        refused.stderr
+    );
     proves("if a keyspace has replication factor 3, none of three nodes is removed");
 
     let seeds = |from: &str, to: &str| {
         for pod in ["ca-0", "ca-1"] {
-            let script =
-                format!("sed -i 's/seeds: \"{from}.ca\"/seeds: \"{to}.ca\"/' \"$CASSANDRA_CONF/cassandra.yaml\"");
+            let script = format!(
+                "sed -i 's/seeds: \"{from}.ca\"/seeds: \"{to}.ca\"/' \
+                 \"$CASSANDRA_CONF/cassandra.yaml\""
+            );
             namespace.exec(pod, &["sh", "-c", &script]).ok();
         }
     };
     seeds("ca-0", "ca-2");
     let refused = scale_down(namespace, "ca", &["--by", "1", "--yes"]);
     assert_eq!(refused.code, 4, "{refused:?}");
-    assert!(refused.stderr.contains("ca-0 and ca-1 list ca-2 as the only seed"), "{}", refused.stderr);
+    assert!(
+        refused
+            .stderr
+            .contains("ca-0 and ca-1 list ca-2 as the only seed"),
+        "{}",
+        refused.stderr
+    );
     seeds("ca-2", "ca-0");
     proves("the only seed of the remaining nodes is not removed");
 
     cql(
         namespace,
-        "ALTER KEYSPACE system_distributed WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}",
+        "ALTER KEYSPACE system_distributed WITH replication = {'class': 'SimpleStrategy', \
+         'replication_factor': 2}",
     );
     eventually("3 -> 2", || {
         let result = scale_down(namespace, "ca", &["--by", "1", "--yes"]);
-        if result.code == 0 { Ok(()) } else { Err(result.stderr) }
+        if result.code == 0 {
+            Ok(())
+        } else {
+            Err(result.stderr)
+        }
     });
     let count = cql(namespace, "CONSISTENCY ALL; SELECT count(*) FROM shop.t");
     assert!(count.contains("200"), "{count}");
-    let report = namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "two nodes", |report| rows(report).len() == 2);
-    assert!(rows(&report).iter().all(|row| row["role"]["value"] == "peer"), "{}", short(&report));
+    let report = namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "two nodes", |report| {
+        rows(report).len() == 2
+    });
+    assert!(
+        rows(&report)
+            .iter()
+            .all(|row| row["role"]["value"] == "peer"),
+        "{}",
+        short(&report)
+    );
     proves("Cassandra 3 -> 2: every row exists at consistency ALL");
 
     let back = namespace.stateful(&["undo", "ca", "--yes"]);
-    assert!(back.stderr.contains("cannot be undone"), "a decommission is final: {back:?}");
-    assert_eq!(namespace.kubectl(&["get", "sts", "ca", "-o", "jsonpath={.spec.replicas}"]).ok(), "2");
+    assert!(
+        back.stderr.contains("cannot be undone"),
+        "a decommission is final: {back:?}"
+    );
+    assert_eq!(
+        namespace
+            .kubectl(&["get", "sts", "ca", "-o", "jsonpath={.spec.replicas}"])
+            .ok(),
+        "2"
+    );
     proves("Cassandra: undo reports that a decommission cannot be undone, and changes nothing");
 }
 
@@ -230,23 +451,55 @@ fn hook_annotations_drain_any_engine() {
     for (hook, command) in [
         ("role", r#"["sh", "-c", "echo peer"]"#),
         ("before-removal", r#"["sh", "-c", "touch /data/leaving"]"#),
-        ("removed", r#"["sh", "-c", "echo {pod} >> /data/asked; test $(wc -l < /data/asked) -ge 3"]"#),
+        (
+            "removed",
+            r#"["sh", "-c", "echo {pod} >> /data/asked; test $(wc -l < /data/asked) -ge 3"]"#,
+        ),
         ("undo-removal", r#"["sh", "-c", "rm -f /data/asked"]"#),
     ] {
-        namespace.kubectl(&["annotate", "sts", "web", &format!("kubectl-stateful.io/hook-{hook}={command}")]).ok();
+        namespace
+            .kubectl(&[
+                "annotate",
+                "sts",
+                "web",
+                &format!("kubectl-stateful.io/hook-{hook}={command}"),
+            ])
+            .ok();
     }
     let report = namespace.until("web", "three peers", |report| {
-        report["head"]["ready"] == 3 && rows(report).iter().all(|row| row["role"]["value"] == "peer")
+        report["head"]["ready"] == 3
+            && rows(report)
+                .iter()
+                .all(|row| row["role"]["value"] == "peer")
     });
     assert_eq!(report["head"]["engine"]["by"], "hook annotations");
-    namespace.stateful(&["scale-down", "web", "--by", "1", "--yes"]).ok();
+    namespace
+        .stateful(&["scale-down", "web", "--by", "1", "--yes"])
+        .ok();
     let asked = namespace.exec("web-0", &["cat", "/data/asked"]).ok();
-    assert_eq!(asked, "web-2\nweb-2\nweb-2\n", "the hook runs until it succeeds");
+    assert_eq!(
+        asked, "web-2\nweb-2\nweb-2\n",
+        "the hook runs until it succeeds"
+    );
     namespace.stateful(&["undo", "web", "--yes"]).ok();
     let report = namespace.until_ready("web", 3);
-    assert!(row(&report, "web-2")["state"]["state"] == "ready", "{}", short(&report));
+    assert!(
+        row(&report, "web-2")["state"]["state"] == "ready",
+        "{}",
+        short(&report)
+    );
     let left = namespace.exec("web-2", &["ls", "/data/leaving"]).ok();
-    assert_eq!(left.trim(), "/data/leaving", "the hook ran in the removed pod, and its PVC was reused");
-    assert_ne!(namespace.exec("web-0", &["ls", "/data/asked"]).code, 0, "the undo hook ran, too");
-    proves("hooks: the commands of the annotations drain a member, confirm its removal, and undo it");
+    assert_eq!(
+        left.trim(),
+        "/data/leaving",
+        "the hook ran in the removed pod, and its PVC was reused"
+    );
+    assert_ne!(
+        namespace.exec("web-0", &["ls", "/data/asked"]).code,
+        0,
+        "the undo hook ran, too"
+    );
+    proves(
+        "hooks: the commands of the annotations drain a member, confirm its removal, and undo it",
+    );
 }

@@ -5,20 +5,32 @@ use serde_json::Value;
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{Namespace, codes, finding, proves, row, rows, run_suggestion, short, workload};
+use crate::support::{
+    Namespace, codes, finding, proves, row, rows, run_suggestion, short, workload,
+};
 
 /// Whether there are three voting members, each of them safe to stop.
 pub(crate) fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
         && rows(report).len() == 3
-        && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
+        && rows(report)
+            .iter()
+            .all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
 }
 
-/// Stops the process of one of three members, and then of another one. Shared by the engines that need a quorum.
+/// Stops the process of one of three members, and then of another one. Shared by the engines that
+/// need a quorum.
 pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str) {
     let [first, second, third] = [0, 1, 2].map(|ordinal| format!("{set}-{ordinal}"));
     let is_server = |name: &str, _: &str| name == process;
-    let allowed = ["scale-down", set, "--replicas", "2", "--allow", "redundancy"];
+    let allowed = [
+        "scale-down",
+        set,
+        "--replicas",
+        "2",
+        "--allow",
+        "redundancy",
+    ];
     let mut frozen = freeze(namespace, &second, is_server);
     let report = namespace.until(set, "two members with a quorum", |report| {
         let cluster = report["head"]["cluster"].as_str().unwrap_or_default();
@@ -26,19 +38,45 @@ pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str
             && cluster.contains(", leader ")
             && row(report, &second)["role"]["unknown"].is_string()
     });
-    assert!(codes(&report).contains(&"probe-failed"), "{}", short(&report));
-    assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
+    assert!(
+        codes(&report).contains(&"probe-failed"),
+        "{}",
+        short(&report)
+    );
+    assert!(
+        rows(&report)
+            .iter()
+            .all(|row| row["safe"]["answer"] != "yes"),
+        "{}",
+        short(&report)
+    );
     namespace.screen(set);
     namespace.refuses(&allowed, &[&format!("role of {second} unknown")]);
-    proves("an unresponsive member is unknown; the other two have a quorum, and neither is safe to stop");
+    proves(
+        "an unresponsive member is unknown; the other two have a quorum, and neither is safe to \
+         stop",
+    );
 
     frozen.extend(freeze(namespace, &third, is_server));
     let report = namespace.until_found(set, "no-primary");
-    assert_eq!(finding(&report, "no-primary")["severity"], "critical", "{}", short(&report));
-    assert_eq!(row(&report, &first)["shownAs"], "no leader", "{}", short(&report));
+    assert_eq!(
+        finding(&report, "no-primary")["severity"],
+        "critical",
+        "{}",
+        short(&report)
+    );
+    assert_eq!(
+        row(&report, &first)["shownAs"],
+        "no leader",
+        "{}",
+        short(&report)
+    );
     namespace.screen(set);
     namespace.refuses(&allowed, &[&format!("role of {second} unknown")]);
-    proves("without a quorum the last member has no leader; this is reported, and no pod is safe to stop");
+    proves(
+        "without a quorum the last member has no leader; this is reported, and no pod is safe to \
+         stop",
+    );
 
     thaw(&frozen);
     namespace.until(set, "three voting members", is_healthy);
@@ -53,7 +91,13 @@ fn etcdctl(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
 fn make_the_last_one_the_leader(namespace: &Namespace) {
     for to in ["etcd-1", "etcd-2"] {
         namespace.changes(&["promote", "etcd", "--to", to, "--yes"]);
-        assert_eq!(etcdctl(namespace, to, &["endpoint", "status"]).split(", ").nth(4), Some("true"), "{to} leads");
+        assert_eq!(
+            etcdctl(namespace, to, &["endpoint", "status"])
+                .split(", ")
+                .nth(4),
+            Some("true"),
+            "{to} leads"
+        );
     }
 }
 
@@ -62,12 +106,16 @@ pub(crate) fn etcd_members_are_migrated_removed_and_added_again() {
     let namespace = Namespace::new("etcd");
     namespace.start(&workload("etcd"), "etcd", 3);
     // A busy kubelet can time out once, which is a finding.
-    namespace
-        .until("etcd", "three voting members, and no finding", |report| is_healthy(report) && codes(report).is_empty());
+    namespace.until("etcd", "three voting members, and no finding", |report| {
+        is_healthy(report) && codes(report).is_empty()
+    });
     loses_its_majority(&namespace, "etcd", "etcd");
     make_the_last_one_the_leader(&namespace);
     let output = restart(&namespace, "etcd", &["etcd"]);
-    assert!(output.contains("3  restart etcd-2"), "the leader is last: {output}");
+    assert!(
+        output.contains("3  restart etcd-2"),
+        "the leader is last: {output}"
+    );
     a_member_without_a_shell_is_migrated(&namespace);
     the_leader_is_removed(&namespace);
     the_removed_member_is_added_again(&namespace);
@@ -80,57 +128,126 @@ fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
     proves("status works without a shell in the image");
 
     for number in 0..10 {
-        etcdctl(namespace, "etcd-1", &["put", &format!("shop/{number}"), "kept"]);
+        etcdctl(
+            namespace,
+            "etcd-1",
+            &["put", &format!("shop/{number}"), "kept"],
+        );
     }
     namespace.refuses(&["migrate", "etcd-1"], &["--helper-image"]);
-    let done = migrate_member(namespace, "etcd-1", &["--helper-image", "docker.io/library/busybox:1"]);
+    let done = migrate_member(
+        namespace,
+        "etcd-1",
+        &["--helper-image", "docker.io/library/busybox:1"],
+    );
     namespace.until("etcd", "three voting members", is_healthy);
-    assert_eq!(etcdctl(namespace, "etcd-1", &["get", "shop/9", "--print-value-only"]), "kept\n");
-    proves(format!("a member without a shell in its image is migrated with --helper-image: {done}"));
+    assert_eq!(
+        etcdctl(
+            namespace,
+            "etcd-1",
+            &["get", "shop/9", "--print-value-only"]
+        ),
+        "kept\n"
+    );
+    proves(format!(
+        "a member without a shell in its image is migrated with --helper-image: {done}"
+    ));
 }
 
 /// Returns the values of all keys, as a member has them.
 fn kept(namespace: &Namespace, pod: &str) -> String {
-    etcdctl(namespace, pod, &["get", "--prefix", "shop/", "--print-value-only"])
+    etcdctl(
+        namespace,
+        pod,
+        &["get", "--prefix", "shop/", "--print-value-only"],
+    )
 }
 
 fn the_leader_is_removed(namespace: &Namespace) {
     make_the_last_one_the_leader(namespace);
     let down = ["scale-down", "etcd", "--replicas", "2"];
-    let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
+    let quorum = [
+        "2 members would remain",
+        "at least 3 members must remain to survive the loss of one",
+    ];
     namespace.refuses(&down, &quorum);
-    let planned = namespace.changes(&[&down[..], &["--allow", "redundancy", "--dry-run"]].concat()).combined();
+    let planned = namespace
+        .changes(&[&down[..], &["--allow", "redundancy", "--dry-run"]].concat())
+        .combined();
     let planned = planned.split_whitespace().collect::<Vec<_>>().join(" ");
-    for words in ["move the leader from etcd-2", "(member remove ", "can rejoin only as a new member"] {
+    for words in [
+        "move the leader from etcd-2",
+        "(member remove ",
+        "can rejoin only as a new member",
+    ] {
         assert!(planned.contains(words), "no \"{words}\" in {planned}");
     }
     namespace.changes(&[&down[..], &["--allow", "redundancy", "--yes"]].concat());
     assert_eq!(kept(namespace, "etcd-0"), "kept\n".repeat(10));
-    assert_eq!(etcdctl(namespace, "etcd-0", &["member", "list"]).lines().count(), 2);
+    assert_eq!(
+        etcdctl(namespace, "etcd-0", &["member", "list"])
+            .lines()
+            .count(),
+        2
+    );
     let report = namespace.until_ready("etcd", 2);
-    assert!(rows(&report).iter().all(|row| row["role"]["value"] == "peer"), "{}", short(&report));
-    proves("3 -> 2: the leader moved and etcd-2 was removed; two members vote, and every key exists");
+    assert!(
+        rows(&report)
+            .iter()
+            .all(|row| row["role"]["value"] == "peer"),
+        "{}",
+        short(&report)
+    );
+    proves(
+        "3 -> 2: the leader moved and etcd-2 was removed; two members vote, and every key exists",
+    );
 
-    namespace.refuses(&["scale-down", "etcd", "--by", "1"], &["1 member would remain"]);
+    namespace.refuses(
+        &["scale-down", "etcd", "--by", "1"],
+        &["1 member would remain"],
+    );
     let back = namespace.stateful(&["undo", "etcd", "--yes"]);
     assert!(back.stderr.contains("cannot be undone"), "{back:?}");
-    proves("a second member is not removed without --allow, and the removal of the first one cannot be undone");
+    proves(
+        "a second member is not removed without --allow, and the removal of the first one cannot \
+         be undone",
+    );
 }
 
 fn the_removed_member_is_added_again(namespace: &Namespace) {
-    namespace.kubectl(&["scale", "statefulset", "etcd", "--replicas", "3"]).ok();
+    namespace
+        .kubectl(&["scale", "statefulset", "etcd", "--replicas", "3"])
+        .ok();
     let report = namespace.until("etcd", "a pod that does not start", |report| {
-        codes(report).contains(&"pod-without-member") && row(report, "etcd-2")["restarts"].as_u64() > Some(0)
+        codes(report).contains(&"pod-without-member")
+            && row(report, "etcd-2")["restarts"].as_u64() > Some(0)
     });
-    assert_eq!(row(&report, "etcd-2")["shownAs"], "not listed", "{}", short(&report));
+    assert_eq!(
+        row(&report, "etcd-2")["shownAs"],
+        "not listed",
+        "{}",
+        short(&report)
+    );
     namespace.screen("etcd");
     let typed = run_suggestion(finding(&report, "pod-without-member"));
-    proves(format!("a removed member does not start on its old volume, and the finding suggests `{typed}`"));
+    proves(format!(
+        "a removed member does not start on its old volume, and the finding suggests `{typed}`"
+    ));
 
-    let up = ["scale-up", "etcd", "--replicas", "3", "--delete-pvcs", "--yes"];
+    let up = [
+        "scale-up",
+        "etcd",
+        "--replicas",
+        "3",
+        "--delete-pvcs",
+        "--yes",
+    ];
     namespace.refuses(&up[..4], &["pass --delete-pvcs"]);
     namespace.changes(&up);
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
-    proves("although the template bootstraps a cluster, scale-up adds a learner, which gets every key and a vote");
+    proves(
+        "although the template bootstraps a cluster, scale-up adds a learner, which gets every key \
+         and a vote",
+    );
 }

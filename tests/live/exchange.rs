@@ -1,23 +1,33 @@
-//! Promotions where the template sets the roles by ordinal, and clients use the name of the first member.
+//! Promotions where the template sets the roles by ordinal, and clients use the name of the first
+//! member.
 
 use std::collections::BTreeSet;
 
 use crate::support::{
-    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, eventually, field, load_image, proves, short,
-    workload,
+    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, eventually, field,
+    load_image, proves, short, workload,
 };
 
-/// A workload of the other tests as most people write it: without a Service for writes and without a declaration, and with these changes.
+/// A workload of the other tests as most people write it: without a Service for writes and without
+/// a declaration, and with these changes.
 fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
     let documents = workload(name);
-    let documents: Vec<&str> = documents.split("---\n").filter(|document| !document.contains("-rw,")).collect();
+    let documents: Vec<&str> = documents
+        .split("---\n")
+        .filter(|document| !document.contains("-rw,"))
+        .collect();
     let class = format!("storageClassName: {class}");
-    let common =
-        [("kubectl-stateful.io/keeps-role", "example.org/unrelated"), ("storageClassName: local-path", class.as_str())];
-    common.iter().chain(changes).fold(documents.join("---\n"), |manifest, (from, to)| {
-        assert!(manifest.contains(from), "{name} has no {from}");
-        manifest.replace(from, to)
-    })
+    let common = [
+        ("kubectl-stateful.io/keeps-role", "example.org/unrelated"),
+        ("storageClassName: local-path", class.as_str()),
+    ];
+    common
+        .iter()
+        .chain(changes)
+        .fold(documents.join("---\n"), |manifest, (from, to)| {
+            assert!(manifest.contains(from), "{name} has no {from}");
+            manifest.replace(from, to)
+        })
 }
 
 /// Every start makes the first member a primary, and each other one its standby.
@@ -41,7 +51,11 @@ fn mysql(version: &str) -> String {
         ("--innodb-redo", "--loose-innodb-redo"),
     ];
     if version == "5.7" {
-        changes.extend([("GET_SOURCE_PUBLIC_KEY = 1,", ""), ("REPLICATION SOURCE", "MASTER"), ("SOURCE_", "MASTER_")]);
+        changes.extend([
+            ("GET_SOURCE_PUBLIC_KEY = 1,", ""),
+            ("REPLICATION SOURCE", "MASTER"),
+            ("SOURCE_", "MASTER_"),
+        ]);
     }
     by_ordinal("mysql", "local-path", &changes)
 }
@@ -49,8 +63,14 @@ fn mysql(version: &str) -> String {
 /// The replicas are writable and have no binary log, and every start has another server ID.
 fn mariadb() -> String {
     let changes = [
-        ("then set -- --read-only; fi;", "then :; fi; [ $HOSTNAME != maria-0 ] || set -- --log-bin=binlog;"),
-        ("--log-bin=binlog --binlog-format=ROW --log-slave-updates --gtid-strict-mode=ON", "--binlog-format=ROW"),
+        (
+            "then set -- --read-only; fi;",
+            "then :; fi; [ $HOSTNAME != maria-0 ] || set -- --log-bin=binlog;",
+        ),
+        (
+            "--log-bin=binlog --binlog-format=ROW --log-slave-updates --gtid-strict-mode=ON",
+            "--binlog-format=ROW",
+        ),
         ("$((100 + ${HOSTNAME##*-}))", "$((1 + RANDOM))"),
         ("[ \"$read_only\" = 0 ]", "[ \"$member\" = maria-0 ]"),
     ];
@@ -59,17 +79,30 @@ fn mariadb() -> String {
 
 /// The roles are options, and only the master writes an append-only file.
 fn redis(class: &str) -> String {
-    let options = "`[ $HOSTNAME = redis-0 ] && echo --appendonly yes || echo --replicaof redis-0.redis 6379` --repl-timeout 8 \
-                   --repl-ping-replica-period 1 --repl-diskless-sync-delay 0 --requirepass";
-    by_ordinal("redis", class, &[("! -s redis.conf", "-z 1"), ("redis.conf --requirepass", options)])
+    let options = "`[ $HOSTNAME = redis-0 ] && echo --appendonly yes || echo --replicaof \
+                   redis-0.redis 6379` --repl-timeout 8 --repl-ping-replica-period 1 \
+                   --repl-diskless-sync-delay 0 --requirepass";
+    by_ordinal(
+        "redis",
+        class,
+        &[
+            ("! -s redis.conf", "-z 1"),
+            ("redis.conf --requirepass", options),
+        ],
+    )
 }
 
 fn install(engine: Engine, test: &str, manifest: &str) -> Database {
-    Database::install(engine.by_name(), test, |namespace| namespace.apply(manifest))
+    Database::install(engine.by_name(), test, |namespace| {
+        namespace.apply(manifest)
+    })
 }
 
 fn volume_of(db: &Database, ordinal: u32) -> String {
-    db.namespace.field(&format!("pvc/data-{}", db.pod(ordinal)), "{.spec.volumeName}")
+    db.namespace.field(
+        &format!("pvc/data-{}", db.pod(ordinal)),
+        "{.spec.volumeName}",
+    )
 }
 
 /// Proves that the first member is the primary, and that nothing differs from the manifest.
@@ -83,12 +116,27 @@ fn assert_settled(db: &Database, after: &str) {
             "{.spec.persistentVolumeReclaimPolicy} {.metadata.labels} {.metadata.annotations}",
         );
         // A rebuilt volume keeps the marks of its run, for an undo.
-        let mark = if marks.contains("io/swapped") { "kubectl-stateful.io/fenced" } else { "kubectl-stateful.io" };
-        assert!(marks.starts_with("Delete") && !marks.contains(mark), "{after}: {marks}");
+        let mark = if marks.contains("io/swapped") {
+            "kubectl-stateful.io/fenced"
+        } else {
+            "kubectl-stateful.io"
+        };
+        assert!(
+            marks.starts_with("Delete") && !marks.contains(mark),
+            "{after}: {marks}"
+        );
     }
-    assert_eq!((volumes.len(), db.namespace.claims().len()), (3, 3), "{after}");
+    assert_eq!(
+        (volumes.len(), db.namespace.claims().len()),
+        (3, 3),
+        "{after}"
+    );
     let report = db.report();
-    assert!(!codes(&report).contains(&"volume-retained"), "{}", short(&report));
+    assert!(
+        !codes(&report).contains(&"volume-retained"),
+        "{}",
+        short(&report)
+    );
 }
 
 #[track_caller]
@@ -100,7 +148,8 @@ fn exchange_with(db: &Database, ordinal: u32) {
     assert_settled(db, "an exchange");
 }
 
-/// Switches over twice, restarts, replaces all pods, and fails over with the commands that the screens print.
+/// Switches over twice, restarts, replaces all pods, and fails over with the commands that the
+/// screens print.
 fn life_cycle(engine: Engine, manifest: &str) {
     let db = install(engine, "exchange", manifest);
     exchange_with(&db, 1);
@@ -115,8 +164,13 @@ fn life_cycle(engine: Engine, manifest: &str) {
     let dead = node.kill();
     node.until_down();
     let (failover, took) = db.type_command(&db.suggested("--failover"));
-    assert!(failover.code == 0 && failover.stderr.contains("writes work again"), "{failover:?}");
-    proves(format!("the failover has ended {took:.1?} after its confirmation"));
+    assert!(
+        failover.code == 0 && failover.stderr.contains("writes work again"),
+        "{failover:?}"
+    );
+    proves(format!(
+        "the failover has ended {took:.1?} after its confirmation"
+    ));
     db.until_written(1);
     db.rebuild_as_printed(&failover.stderr);
     drop(dead);
@@ -177,12 +231,16 @@ fn redis_with_roles_in_its_options() {
 fn valkey_with_roles_on_its_volumes() {
     let changes = [
         ("library/redis:7", "valkey/valkey:8"),
-        ("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'"),
+        (
+            "'appendonly yes'",
+            "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'",
+        ),
     ];
     life_cycle(VALKEY, &by_ordinal("redis", "local-path", &changes));
 }
 
-/// The run is killed at each step and resumed. Then one is killed at each step that can be undone, and undone.
+/// The run is killed at each step and resumed. Then one is killed at each step that can be undone,
+/// and undone.
 fn killed_at_every_step(engine: Engine, manifest: &str) {
     let db = install(engine, "killed", manifest);
     let before = [0, 1].map(|ordinal| volume_of(&db, ordinal));
@@ -223,7 +281,10 @@ fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
     db.kubectl(&format!("cordon {}", node.name));
     assert_eq!(db.try_run("resume SET --timeout 15s").code, 5);
     let refused = db.try_run("undo SET");
-    assert!(refused.code == 4 && refused.stderr.contains("--volume old"), "{refused:?}");
+    assert!(
+        refused.code == 4 && refused.stderr.contains("--volume old"),
+        "{refused:?}"
+    );
     let undone = db.run("undo SET --volume old");
     assert_eq!(volume_of(&db, 0), own);
     db.until_written(1);
@@ -241,11 +302,21 @@ fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
     db.kubectl(&format!("cordon {}", node.name));
     let done = db.run("promote SET --to 2");
     db.until_written(1);
-    assert!(done.stderr.contains(&format!("once {} is uncordoned", node.name)), "{done:?}");
+    assert!(
+        done.stderr
+            .contains(&format!("once {} is uncordoned", node.name)),
+        "{done:?}"
+    );
     db.follow_suggestions(&["member-fenced"]);
-    assert_eq!(field(&format!("node/{}", node.name), "{.spec.unschedulable}"), "");
+    assert_eq!(
+        field(&format!("node/{}", node.name), "{.spec.unschedulable}"),
+        ""
+    );
     drop(cordoned);
-    let (rejoin, _) = db.type_command(&db.printed(&done.stderr, "--to db-0").expect("a way to rejoin"));
+    let (rejoin, _) = db.type_command(
+        &db.printed(&done.stderr, "--to db-0")
+            .expect("a way to rejoin"),
+    );
     assert_eq!(rejoin.code, 0, "{rejoin:?}");
     assert_settled(&db, "a rejoin");
 }
@@ -270,9 +341,11 @@ fn status_leads_out_of_an_exchange_that_was_abandoned_while_both_members_were_do
     db.kill_at("promote db --to 1", "delete pod/db-0");
     db.run("undo db --abandon");
     db.kubectl("delete pod db-0 db-1 --ignore-not-found");
-    eventually("no fenced member", || match db.follow_suggestions(&["member-fenced"]) {
-        0 if !codes(&db.report()).contains(&"member-fenced") => Ok(()),
-        _ => Err(short(&db.report())),
+    eventually("no fenced member", || {
+        match db.follow_suggestions(&["member-fenced"]) {
+            0 if !codes(&db.report()).contains(&"member-fenced") => Ok(()),
+            _ => Err(short(&db.report())),
+        }
     });
     db.wait_for_members();
     db.follow_suggestions(&["run-leftover"]);
@@ -284,7 +357,10 @@ fn a_role_label_of_the_primary_is_put_on_its_new_pod() {
     let db = install(POSTGRES, "label", &postgres("local-path"));
     db.kubectl("label pod db-0 role=primary");
     exchange_with(&db, 1);
-    assert_eq!(db.namespace.field("pod/db-0", "{.metadata.labels.role}"), "primary");
+    assert_eq!(
+        db.namespace.field("pod/db-0", "{.metadata.labels.role}"),
+        "primary"
+    );
 }
 
 #[test]

@@ -5,11 +5,13 @@
 use std::time::Duration;
 
 use crate::support::{
-    CommandResult, Database, Engine, MARIADB, MYSQL, Node, POSTGRES, REDIS, VALKEY, codes, proves, run, short,
+    CommandResult, Database, Engine, MARIADB, MYSQL, Node, POSTGRES, REDIS, VALKEY, codes, proves,
+    run, short,
 };
 
 /// Drops what the servers on a node send to other nodes.
-const NO_REPLICATION: &str = "nft 'table ip cut { chain out { type filter hook postrouting priority -300; oifname eth0 tcp sport { 3306, 5432 } drop; }; }'";
+const NO_REPLICATION: &str = "nft 'table ip cut { chain out { type filter hook postrouting \
+    priority -300; oifname eth0 tcp sport { 3306, 5432 } drop; }; }'";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Loss {
@@ -107,14 +109,26 @@ fn road(engine: Engine, class: &str, loss: Loss) {
     }
     if loss == Loss::Rescheduled {
         crate::support::eventually("a pod on another node", || {
-            let found = db.namespace.kubectl(&["get", "pod", &first, "-o", "jsonpath={.spec.nodeName}"]).stdout;
-            if found.is_empty() || found == node.name { Err(found) } else { Ok(()) }
+            let found = db
+                .namespace
+                .kubectl(&["get", "pod", &first, "-o", "jsonpath={.spec.nodeName}"])
+                .stdout;
+            if found.is_empty() || found == node.name {
+                Err(found)
+            } else {
+                Ok(())
+            }
         });
     }
     let (failover, took) = db.type_command(&db.suggested("--failover"));
-    assert!(failover.code == 0 && failover.stderr.contains("writes work again"), "{failover:?}");
+    assert!(
+        failover.code == 0 && failover.stderr.contains("writes work again"),
+        "{failover:?}"
+    );
     db.until_written(1);
-    proves(format!("the failover has ended {took:.1?} after its confirmation"));
+    proves(format!(
+        "the failover has ended {took:.1?} after its confirmation"
+    ));
 
     if matches!(loss, Loss::Death | Loss::DeletedBefore | Loss::Rescheduled) {
         db.rebuild_as_printed(&failover.stderr);
@@ -129,7 +143,10 @@ fn road(engine: Engine, class: &str, loss: Loss) {
     db.namespace.until_unscheduled(&first);
     std::thread::sleep(Duration::from_secs(3));
     db.namespace.until_unscheduled(&first);
-    let (rejoin, _) = db.type_command(&db.printed(&failover.stderr, "--to").expect("a way to rejoin"));
+    let (rejoin, _) = db.type_command(
+        &db.printed(&failover.stderr, "--to")
+            .expect("a way to rejoin"),
+    );
     rebuild_if_printed(&db, &rejoin);
     assert_mended(&db, loss);
 }
@@ -149,7 +166,11 @@ fn assert_mended(db: &Database, after: impl std::fmt::Debug) -> String {
     let primary = db.assert_healthy(&format!("{after:?}"));
     assert_eq!(db.namespace.claims().len(), 3, "no temporary PVC remains");
     let report = db.report();
-    assert!(!codes(&report).contains(&"volume-retained"), "{}", short(&report));
+    assert!(
+        !codes(&report).contains(&"volume-retained"),
+        "{}",
+        short(&report)
+    );
     primary
 }
 
@@ -183,23 +204,35 @@ fn mariadb_stays_the_primary_if_its_volume_has_a_write() {
     a_write_would_be_lost(MARIADB);
 }
 
-/// Fails the node, and types the command with which the plan of the failover offers to measure the loss.
+/// Fails the node, and types the command with which the plan of the failover offers to measure the
+/// loss.
 fn measure(db: &Database, node: &Node) -> CommandResult {
     let _dead = node.kill();
     node.until_down();
     let plan = db.run(&format!("{} --dry-run", db.suggested("--failover")));
-    db.type_command(&db.printed(&plan.stdout, "--accept-loss").expect("a way to measure")).0
+    db.type_command(
+        &db.printed(&plan.stdout, "--accept-loss")
+            .expect("a way to measure"),
+    )
+    .0
 }
 
 fn words(result: &CommandResult) -> String {
-    result.stderr.split_whitespace().collect::<Vec<_>>().join(" ")
+    result
+        .stderr
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn nothing_is_lost(engine: Engine) {
     let db = Database::start_on(engine, "network", "no-loss");
     db.stop_client();
     let done = measure(&db, &db.node_of(0));
-    assert!(done.code == 0 && words(&done).contains("lost committed transactions: 0"), "{done:?}");
+    assert!(
+        done.code == 0 && words(&done).contains("lost committed transactions: 0"),
+        "{done:?}"
+    );
     db.start_client();
     assert_mended(&db, "a failover that has measured no loss");
 }
@@ -211,9 +244,15 @@ fn a_write_would_be_lost(engine: Engine) {
     let _cut = node.change(NO_REPLICATION, "nft delete table ip cut || true");
     db.write_once();
     let stopped = measure(&db, &node);
-    assert!(stopped.code == 5 && words(&stopped).contains("committed transactions: 1"), "{stopped:?}");
+    assert!(
+        stopped.code == 5 && words(&stopped).contains("committed transactions: 1"),
+        "{stopped:?}"
+    );
     db.start_client();
-    assert_eq!(db.assert_healthy("a failover that would lose a write"), db.pod(0));
+    assert_eq!(
+        db.assert_healthy("a failover that would lose a write"),
+        db.pod(0)
+    );
     node.assert_schedulable();
 }
 
@@ -247,11 +286,16 @@ fn killed_at_every_step(engine: Engine) {
     db.kill_at_every_step("rebuild SET-0");
     db.kill_at_every_step("cleanup SET");
     drop(dead);
-    let primary = assert_mended(&db, "killed at every step of a failover, a rebuild and a cleanup");
+    let primary = assert_mended(
+        &db,
+        "killed at every step of a failover, a rebuild and a cleanup",
+    );
 
     // Without a last transaction that no replica has received, every engine can rejoin.
     db.stop_client();
-    db.with_unresponsive(&primary, || db.kill_at_every_step("promote SET --failover --accept-loss any"));
+    db.with_unresponsive(&primary, || {
+        db.kill_at_every_step("promote SET --failover --accept-loss any")
+    });
     db.start_client();
     assert_mended(&db, "killed at every step of a failover with a rejoin");
 }
@@ -265,7 +309,8 @@ fn two_primaries(engine: Engine, promote: &str) {
     let screen = db.report().to_string();
     for [one, other] in [[0, 2], [2, 0]].map(|pair| pair.map(|at| db.pod(at))) {
         assert!(
-            screen.contains(&format!("keep {one}, which has")) && screen.contains(&format!("that {other} lacks")),
+            screen.contains(&format!("keep {one}, which has"))
+                && screen.contains(&format!("that {other} lacks")),
             "{screen}"
         );
     }
@@ -286,15 +331,22 @@ fn replaced_by_hand(engine: Engine, promote: &str) {
     node.until_down();
     db.sh(&db.pod(1), promote);
     let (fenced, _) = db.type_command(&db.suggested(&format!("--to {}", db.pod(1))));
-    assert!(fenced.code == 0 && fenced.stderr.contains("power off node/"), "{fenced:?}");
+    assert!(
+        fenced.code == 0 && fenced.stderr.contains("power off node/"),
+        "{fenced:?}"
+    );
     db.until_written(1);
     db.forget_writes();
 
     drop(dead);
     db.namespace.until_unscheduled(&db.pod(0));
-    let (rejoin, _) = db.type_command(&db.printed(&fenced.stderr, "--to").expect("a way to rejoin"));
+    let (rejoin, _) =
+        db.type_command(&db.printed(&fenced.stderr, "--to").expect("a way to rejoin"));
     rebuild_if_printed(&db, &rejoin);
-    assert_mended(&db, "a primary that was replaced by hand is fenced, and rejoins");
+    assert_mended(
+        &db,
+        "a primary that was replaced by hand is fenced, and rejoins",
+    );
 }
 
 #[test]
@@ -304,7 +356,10 @@ fn a_postgresql_primary_that_was_replaced_by_hand_does_not_return_as_a_second_on
 
 #[test]
 fn a_redis_master_that_was_replaced_by_hand_does_not_return_as_a_second_one() {
-    replaced_by_hand(REDIS, "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE");
+    replaced_by_hand(
+        REDIS,
+        "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE",
+    );
 }
 
 #[test]
@@ -316,13 +371,17 @@ fn one_of_two_primaries_of_postgresql_is_kept() {
 fn one_of_two_primaries_of_mariadb_is_kept() {
     two_primaries(
         MARIADB,
-        "MYSQL_PWD=not-a-secret mysql -u root -e 'STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0'",
+        "MYSQL_PWD=not-a-secret mysql -u root -e 'STOP SLAVE; RESET SLAVE ALL; SET GLOBAL \
+         read_only = 0'",
     );
 }
 
 #[test]
 fn one_of_two_masters_of_redis_is_kept() {
-    two_primaries(REDIS, "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE");
+    two_primaries(
+        REDIS,
+        "REDISCLI_AUTH=not-a-secret redis-cli REPLICAOF NO ONE",
+    );
 }
 
 #[test]
@@ -335,10 +394,16 @@ fn a_standby_that_has_followed_the_other_primary_is_rebuilt() {
     db.until_written(1);
     db.forget_writes();
     for member in ["db-0", "db-1"] {
-        let (rebuild, _) = db.type_command(&db.printed(&kept.stderr, &format!("rebuild {member}")).expect(member));
+        let (rebuild, _) = db.type_command(
+            &db.printed(&kept.stderr, &format!("rebuild {member}"))
+                .expect(member),
+        );
         assert_eq!(rebuild.code, 0, "{rebuild:?}");
     }
-    assert_eq!(db.assert_healthy("the later of two primaries is kept"), "db-2");
+    assert_eq!(
+        db.assert_healthy("the later of two primaries is kept"),
+        "db-2"
+    );
 }
 
 #[test]
@@ -347,7 +412,8 @@ fn the_only_replica_of_mariadb_is_rebuilt_off_a_dead_node_with_its_history() {
     let sql = |pod, statement| crate::mysql::MARIADB.sql(&db.namespace, pod, statement);
     sql(
         "maria-0",
-        "CREATE TABLE shop.h (n INT) WITH SYSTEM VERSIONING; INSERT INTO shop.h VALUES (1); UPDATE shop.h SET n = 2",
+        "CREATE TABLE shop.h (n INT) WITH SYSTEM VERSIONING; INSERT INTO shop.h VALUES (1); UPDATE \
+         shop.h SET n = 2",
     );
     db.run("scale-down maria --replicas 2");
     let node = db.node_of(1);
@@ -355,7 +421,10 @@ fn the_only_replica_of_mariadb_is_rebuilt_off_a_dead_node_with_its_history() {
     node.until_down();
     let (rebuild, _) = db.type_command(&db.suggested("rebuild maria-1"));
     assert_eq!(rebuild.code, 0, "{rebuild:?}");
-    assert_eq!(sql("maria-1", "SELECT COUNT(*) FROM shop.h FOR SYSTEM_TIME ALL"), "2");
+    assert_eq!(
+        sql("maria-1", "SELECT COUNT(*) FROM shop.h FOR SYSTEM_TIME ALL"),
+        "2"
+    );
 }
 
 #[test]
@@ -367,10 +436,14 @@ fn a_member_is_rebuilt_if_its_node_fails_again_during_the_rejoin() {
     let (failover, _) = db.type_command(&db.suggested("--failover"));
     drop(dead);
     db.namespace.until_unscheduled("redis-0");
-    let rejoin = db.printed(&failover.stderr, "--to").expect("a way to rejoin");
+    let rejoin = db
+        .printed(&failover.stderr, "--to")
+        .expect("a way to rejoin");
     let mut dead = None;
     let output = db.interrupt(&rejoin, "-INT", |step| {
-        step.contains("the helper pod is starting").then(|| dead = Some(node.kill())).is_some()
+        step.contains("the helper pod is starting")
+            .then(|| dead = Some(node.kill()))
+            .is_some()
     });
     node.until_down();
     db.rebuild_as_printed(&output);
@@ -390,9 +463,16 @@ fn a_fenced_member_that_is_scaled_away_is_added_again() {
     assert_eq!(db.type_command(&db.suggested("--failover")).0.code, 0);
     db.kubectl("scale statefulset redis --replicas 1");
     let refused = db.try_run("scale-up redis --replicas 2 --delete-pvcs");
-    let force = refused.stderr.split('`').find(|part| part.starts_with("kubectl delete pod"));
+    let force = refused
+        .stderr
+        .split('`')
+        .find(|part| part.starts_with("kubectl delete pod"));
     run("sh", &["-c", force.expect("a fix")]).ok();
     db.run("scale-up redis --replicas 2 --delete-pvcs");
-    assert!(db.run("cleanup redis --allow data-loss").stdout.contains("deleted pv/"));
+    assert!(
+        db.run("cleanup redis --allow data-loss")
+            .stdout
+            .contains("deleted pv/")
+    );
     drop(dead);
 }

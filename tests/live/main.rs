@@ -1,10 +1,14 @@
 //! The program on a real cluster: real controllers, scheduler, kubelets and databases.
 //!
-//! `tests/live/run` starts clusters and runs the tests. To run one manually, as root: `tests/cluster/cluster up --network-storage`, then
-//! `eval "$(tests/cluster/cluster env)" && cargo test --test live MODULE::TEST`. A test has its cluster to itself: most of them cordon or
-//! stop nodes.
-//! `LIVE_SCREENS=1` with `--nocapture` prints the screens of broken things, to be looked at.
-#![expect(clippy::panic, clippy::print_stdout, reason = "a test fails by panicking and prints what it proves")]
+//! `tests/live/run` starts clusters and runs the tests. To run one manually, as root:
+//! `tests/cluster/cluster up --network-storage`, then `eval "$(tests/cluster/cluster env)" && cargo
+//! test --test live MODULE::TEST`. A test has its cluster to itself: most of them cordon or stop
+//! nodes. `LIVE_SCREENS=1` with `--nocapture` prints the screens of broken things, to be looked at.
+#![expect(
+    clippy::panic,
+    clippy::print_stdout,
+    reason = "a test fails by panicking and prints what it proves"
+)]
 
 mod support;
 

@@ -1,4 +1,5 @@
-//! `migrate` on real nodes: a member moves to another node with the data of its volume, and no other member is down.
+//! `migrate` on real nodes: a member moves to another node with the data of its volume, and no
+//! other member is down.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,38 +9,54 @@ use serde_json::Value;
 use crate::postgres::{start, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
-    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, Running, VolumeWatch, cases,
-    eventually, field, finding, print_screen, proves, row, rows, volume_state,
+    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, Running,
+    VolumeWatch, cases, eventually, field, finding, print_screen, proves, row, rows, volume_state,
 };
 
 /// Number of faults to inject, unless `KUBECTL_STATEFUL_CASES` is set.
 const CASES: usize = 2;
 
-/// Lists a volume: names, types, modes, owners, links, times, contents. Equal trees have equal lists.
-const LISTING: &str = "cd /var/lib/postgresql/data/odd && find . -printf '%P %y %m %U %G %n %s %l %T@\\n' | grep -v ' d .* 4096 ' | sort \
-                       && find . -type f -exec sha256sum {} + | sort -k2";
+/// Lists a volume: names, types, modes, owners, links, times, contents. Equal trees have equal
+/// lists.
+const LISTING: &str = "cd /var/lib/postgresql/data/odd && find . -printf '%P %y %m %U %G %n %s %l \
+                       %T@\\n' | grep -v ' d .* 4096 ' | sort && find . -type f -exec sha256sum {} \
+                       + | sort -k2";
 
 /// Checks that the mover is beside the plugin.
 pub(crate) fn require_mover() {
-    let directory = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful")).parent().expect("a folder");
+    let directory = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful"))
+        .parent()
+        .expect("a folder");
     let found = std::fs::read_dir(directory).expect("a folder").flatten();
     let there = found
         .map(|one| one.file_name().to_string_lossy().into_owned())
         .any(|name| name.starts_with("stateful-mover-linux-"));
-    assert!(there, "no mover beside the plugin in {}: `PROFILE=dev scripts/mover` builds it", directory.display());
+    assert!(
+        there,
+        "no mover beside the plugin in {}: `PROFILE=dev scripts/mover` builds it",
+        directory.display()
+    );
 }
 
 pub(crate) fn node_of(report: &Value, pod: &str) -> String {
-    row(report, pod)["node"].as_str().expect("a node").to_owned()
+    row(report, pod)["node"]
+        .as_str()
+        .expect("a node")
+        .to_owned()
 }
 
 /// Names another node.
 pub(crate) fn other_node(source: &str) -> String {
     let nodes = field("node?labelSelector=type!=kwok", "{.items[*].metadata.name}");
-    nodes.split_whitespace().find(|node| *node != source).expect("another node").to_owned()
+    nodes
+        .split_whitespace()
+        .find(|node| *node != source)
+        .expect("another node")
+        .to_owned()
 }
 
-/// Migrates a member with its volume, and returns the result. On a busy machine the first attempt may be undone.
+/// Migrates a member with its volume, and returns the result. On a busy machine the first attempt
+/// may be undone.
 #[track_caller]
 pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
     require_mover();
@@ -48,8 +65,18 @@ pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]
     // The node must be schedulable for other members.
     let _uncordoned = source.uncordoned_at_end();
     let done = eventually(&format!("{member} on another node"), || {
-        let result = namespace.stateful(&[&["migrate", member, "--yes", "--max-downtime", "120s"], flags].concat());
-        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
+        let result = namespace.stateful(
+            &[
+                &["migrate", member, "--yes", "--max-downtime", "120s"],
+                flags,
+            ]
+            .concat(),
+        );
+        if result.code == 0 {
+            Ok(result)
+        } else {
+            Err(result.combined())
+        }
     });
     assert_ne!(place(), source.name);
     done.stdout.trim().to_owned()
@@ -60,34 +87,54 @@ pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]
 fn primary_of(namespace: &Namespace, set: &str) -> String {
     let report = namespace.until(set, "a primary with two up-to-date replicas", |report| {
         // The replication offset of Redis grows every second.
-        let follows = |row: &&Value| row["lag"]["bytes"]["value"].as_u64().is_some_and(|lag| lag < 4096);
-        let replicas = rows(report).iter().filter(|row| row["role"]["value"] == "replica").filter(follows);
+        let follows = |row: &&Value| {
+            row["lag"]["bytes"]["value"]
+                .as_u64()
+                .is_some_and(|lag| lag < 4096)
+        };
+        let replicas = rows(report)
+            .iter()
+            .filter(|row| row["role"]["value"] == "replica")
+            .filter(follows);
         report["head"]["ready"] == 3
-            && report["head"]["primaries"]["value"].as_array().is_some_and(|all| all.len() == 1)
+            && report["head"]["primaries"]["value"]
+                .as_array()
+                .is_some_and(|all| all.len() == 1)
             && replicas.count() == 2
     });
-    report["head"]["primaries"]["value"][0].as_str().expect("a primary").to_owned()
+    report["head"]["primaries"]["value"][0]
+        .as_str()
+        .expect("a primary")
+        .to_owned()
 }
 
-/// Migrates the primary: after a switchover, it moves with its volume. `read` returns the data of a member.
+/// Migrates the primary: after a switchover, it moves with its volume. `read` returns the data of a
+/// member.
 #[track_caller]
-pub(crate) fn a_primary_is_migrated(namespace: &Namespace, set: &str, read: &dyn Fn(&str) -> String) {
+pub(crate) fn a_primary_is_migrated(
+    namespace: &Namespace,
+    set: &str,
+    read: &dyn Fn(&str) -> String,
+) {
     let old = primary_of(namespace, set);
     let data = read(&old);
     let done = migrate_member(namespace, &old, &[]);
     let new = primary_of(namespace, set);
     assert_ne!(new, old, "{done}");
     assert_eq!(read(&old), data);
-    proves(format!("after a switchover from {old} to {new}, {old} was migrated with its data: {done}"));
+    proves(format!(
+        "after a switchover from {old} to {new}, {old} was migrated with its data: {done}"
+    ));
 }
 
 /// Creates files that are difficult to copy correctly.
 fn create_edge_case_files(namespace: &Namespace, pod: &str) {
     // The kubelet gives the volume's group full access whenever a pod starts.
-    let script = "umask 0002 && mkdir -m 2770 /var/lib/postgresql/data/odd && cd /var/lib/postgresql/data/odd && \
-        truncate -s 64M sparse && printf end >>sparse && head -c 3000000 /dev/urandom >big && ln big twin && \
-        ln -s nowhere dangling && mkfifo pipe && : >'a name with  spaces' && chmod 4775 big && \
-        mkdir -m 2770 deep && printf x >deep/x && touch -d '2001-02-03 04:05:06.789' deep/x deep";
+    let script = "umask 0002 && mkdir -m 2770 /var/lib/postgresql/data/odd && cd \
+                  /var/lib/postgresql/data/odd && truncate -s 64M sparse && printf end >>sparse && \
+                  head -c 3000000 /dev/urandom >big && ln big twin && ln -s nowhere dangling && \
+                  mkfifo pipe && : >'a name with  spaces' && chmod 4775 big && mkdir -m 2770 deep \
+                  && printf x >deep/x && touch -d '2001-02-03 04:05:06.789' deep/x deep";
     namespace.exec(pod, &["bash", "-ec", script]).ok();
 }
 
@@ -97,22 +144,41 @@ fn listing(namespace: &Namespace, pod: &str) -> String {
 
 /// Proves that no temporary object of a migration remains.
 pub(crate) fn assert_no_leftovers(namespace: &Namespace, node: &str) {
-    let names = ["pod", "pvc"].map(|kind| namespace.field(kind, "{.items[*].metadata.name}")).join(" ");
-    assert!(!names.contains("kubectl-stateful"), "no copy pod or temporary PVC remains: {names}");
+    let names = ["pod", "pvc"]
+        .map(|kind| namespace.field(kind, "{.items[*].metadata.name}"))
+        .join(" ");
+    assert!(
+        !names.contains("kubectl-stateful"),
+        "no copy pod or temporary PVC remains: {names}"
+    );
     let taints = Node::new(node).field("{.spec.taints[*].key}");
     assert!(!taints.contains("kubectl-stateful"), "{taints}");
-    let marked = field("pv?labelSelector=kubectl-stateful.io/run", "{.items[*].spec.claimRef.namespace}");
-    assert!(!marked.split(' ').any(|name| name == namespace.name), "no volume belongs to a run");
+    let marked = field(
+        "pv?labelSelector=kubectl-stateful.io/run",
+        "{.items[*].spec.claimRef.namespace}",
+    );
+    assert!(
+        !marked.split(' ').any(|name| name == namespace.name),
+        "no volume belongs to a run"
+    );
 }
 
 fn uids(namespace: &Namespace) -> Vec<String> {
-    ["db-0", "db-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}")).to_vec()
+    ["db-0", "db-1"]
+        .map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"))
+        .to_vec()
 }
 
 fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
     for (arguments, expected) in [
-        (&["migrate", "db-2", "--to", source][..], "db-2 is already on"),
-        (&["migrate", "db-2", "--to", "nowhere"], "node/nowhere does not exist"),
+        (
+            &["migrate", "db-2", "--to", source][..],
+            "db-2 is already on",
+        ),
+        (
+            &["migrate", "db-2", "--to", "nowhere"],
+            "node/nowhere does not exist",
+        ),
     ] {
         namespace.refuses(arguments, &[expected]);
     }
@@ -130,8 +196,16 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     let target = other_node(&source.name);
     impossible_migrations_are_refused(&namespace, &source.name);
     let shown = namespace.changes(&["migrate", "db-0", "--dry-run"]);
-    assert!(shown.stdout.contains("switchover from db-0 to "), "{shown:?}");
-    assert!(shown.stderr.contains("db-0 is the primary. Two plans follow: switchover to "), "{shown:?}");
+    assert!(
+        shown.stdout.contains("switchover from db-0 to "),
+        "{shown:?}"
+    );
+    assert!(
+        shown
+            .stderr
+            .contains("db-0 is the primary. Two plans follow: switchover to "),
+        "{shown:?}"
+    );
     assert!(shown.stderr.contains(", then migrate db-0 "), "{shown:?}");
 
     create_edge_case_files(&namespace, "db-2");
@@ -142,33 +216,60 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     let done = namespace.changes(&["migrate", "db-2", "--to", &target, "--yes"]);
     print_screen(&done.combined());
     assert!(
-        done.stdout.contains(&format!("migrate db-2 {} -> {target} done; db-2 was down for at most", source.name)),
+        done.stdout.contains(&format!(
+            "migrate db-2 {} -> {target} done; db-2 was down for at most",
+            source.name
+        )),
         "{done:?}"
     );
     writer.until_more();
     let acknowledged = writer.end();
     let report = namespace.until("db", "db-2 streams on its new node", |report| {
-        report["head"]["ready"] == 3 && node_of(report, "db-2") == target && streams(row(report, "db-2"))
+        report["head"]["ready"] == 3
+            && node_of(report, "db-2") == target
+            && streams(row(report, "db-2"))
     });
-    assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume");
+    assert_eq!(
+        listing(&namespace, "db-2"),
+        before,
+        "the same files on the volume"
+    );
     assert_eq!(uids(&namespace), others_before, "no other pod was replaced");
-    assert_eq!(namespace.field("statefulset/db", "{.metadata.generation}"), generation, "the StatefulSet is unchanged");
+    assert_eq!(
+        namespace.field("statefulset/db", "{.metadata.generation}"),
+        generation,
+        "the StatefulSet is unchanged"
+    );
     let there = || -> BTreeSet<u64> {
-        namespace.sql("db-2", "SELECT n FROM written").lines().filter_map(|line| line.trim().parse().ok()).collect()
+        namespace
+            .sql("db-2", "SELECT n FROM written")
+            .lines()
+            .filter_map(|line| line.trim().parse().ok())
+            .collect()
     };
     eventually("every acknowledged write on the migrated member", || {
         let missing = acknowledged.difference(&there()).count();
-        if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) }
+        if missing == 0 {
+            Ok(())
+        } else {
+            Err(format!("{missing} missing"))
+        }
     });
     assert_no_leftovers(&namespace, &source.name);
     assert_eq!(volume_state(&old_volume), "Released Retain");
     let new = volume_state(&namespace.volume_of("data-db-2"));
-    assert_eq!(new, "Bound Delete", "the new volume has the reclaim policy of the old one");
-    let next = finding(&report, "volume-retained")["next"].as_str().unwrap_or_default().to_owned();
+    assert_eq!(
+        new, "Bound Delete",
+        "the new volume has the reclaim policy of the old one"
+    );
+    let next = finding(&report, "volume-retained")["next"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     assert!(next.contains("cleanup db"), "{next}");
     proves(format!(
-        "db-2 moved from {} to {target} with hard links, holes, modes, owners and times; {} acknowledged writes exist; no other member \
-         was down; {}",
+        "db-2 moved from {} to {target} with hard links, holes, modes, owners and times; {} \
+         acknowledged writes exist; no other member was down; {}",
         source.name,
         acknowledged.len(),
         done.stdout.trim()
@@ -178,7 +279,12 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     assert!(removed.stdout.contains("cleanup done"), "{removed:?}");
     let gone = volume_state(&old_volume);
     assert_eq!(gone, "", "the old volume is deleted");
-    assert_eq!(namespace.sql("db-2", "SELECT count(*) > 0 FROM written").trim(), "t");
+    assert_eq!(
+        namespace
+            .sql("db-2", "SELECT count(*) > 0 FROM written")
+            .trim(),
+        "t"
+    );
     proves("cleanup deletes only the old volume");
 
     source.uncordon();
@@ -190,31 +296,55 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     let report = namespace.until_ready("db", 3);
     let emptied = Node::new(&node_of(&report, "db-0"));
     let _uncordoned = emptied.uncordoned_at_end();
-    let stays = ["db-1", "db-2"].into_iter().find(|pod| node_of(&report, pod) != emptied.name).expect("another node");
+    let stays = ["db-1", "db-2"]
+        .into_iter()
+        .find(|pod| node_of(&report, pod) != emptied.name)
+        .expect("another node");
     namespace.sql("db-0", "TRUNCATE written");
     let writer = Writer::begin(namespace, stays);
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let output = eventually("db-0 off its node", || {
         let result = namespace.stateful(&["drain", &emptied.name, "--for-good", "--yes"]);
-        if result.stdout.contains("db-0 migrated") { Ok(result) } else { Err(result.combined()) }
+        if result.stdout.contains("db-0 migrated") {
+            Ok(result)
+        } else {
+            Err(result.combined())
+        }
     });
-    assert!(output.combined().contains(&format!("kubectl uncordon {}", emptied.name)), "{output:?}");
+    assert!(
+        output
+            .combined()
+            .contains(&format!("kubectl uncordon {}", emptied.name)),
+        "{output:?}"
+    );
     assert_eq!(output.code, 0, "{output:?}");
     let leads = |report: &Value| {
-        let mut found = rows(report).iter().filter(|row| row["role"]["value"] == "primary");
-        found.next().and_then(|row| row["pod"].as_str()).map(str::to_owned)
+        let mut found = rows(report)
+            .iter()
+            .filter(|row| row["role"]["value"] == "primary");
+        found
+            .next()
+            .and_then(|row| row["pod"].as_str())
+            .map(str::to_owned)
     };
-    let report = namespace.until("db", "no member on the node, all replicas stream", |report| {
-        let streaming = rows(report).iter().filter(|row| streams(row)).count();
-        report["head"]["ready"] == 3 && streaming == 2 && rows(report).iter().all(|row| row["node"] != emptied.name)
-    });
+    let report = namespace.until(
+        "db",
+        "no member on the node, all replicas stream",
+        |report| {
+            let streaming = rows(report).iter().filter(|row| streams(row)).count();
+            report["head"]["ready"] == 3
+                && streaming == 2
+                && rows(report).iter().all(|row| row["node"] != emptied.name)
+        },
+    );
     let primary = leads(&report).expect("a primary");
     assert_ne!(primary, "db-0", "another primary");
     writer.until_more();
     let acknowledged = writer.end();
     assert_nothing_lost(namespace, &primary, &acknowledged);
     proves(format!(
-        "drain --for-good migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
+        "drain --for-good migrates every member, the primary after a switchover to {primary}: all \
+         {} acknowledged writes exist",
         acknowledged.len()
     ));
 }
@@ -227,46 +357,87 @@ fn slow_copies_and_lost_copy_pods_are_handled(namespace: &Namespace) {
 
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let undone = eventually("a migration that stops", || {
-        let result = namespace.stateful(&["migrate", "db-2", "--to", &target, "--yes", "--max-downtime", "3s"]);
-        if result.code == 5 { Ok(result) } else { Err(result.combined()) }
+        let result = namespace.stateful(&[
+            "migrate",
+            "db-2",
+            "--to",
+            &target,
+            "--yes",
+            "--max-downtime",
+            "3s",
+        ]);
+        if result.code == 5 {
+            Ok(result)
+        } else {
+            Err(result.combined())
+        }
     });
     assert!(
-        undone.stderr.contains("--max-downtime") && undone.stderr.contains("is still running and was not interrupted"),
+        undone.stderr.contains("--max-downtime")
+            && undone
+                .stderr
+                .contains("is still running and was not interrupted"),
         "{undone:?}"
     );
-    assert_eq!(namespace.field("pod/db-2", "{.status.containerStatuses[0].restartCount}"), "0");
+    assert_eq!(
+        namespace.field("pod/db-2", "{.status.containerStatuses[0].restartCount}"),
+        "0"
+    );
     namespace.changes(&["undo", "db", "--yes"]);
     assert_no_leftovers(namespace, &source.name);
     proves(
-        "a migration that would exceed --max-downtime stops before the member is evicted, and undo deletes the copy",
+        "a migration that would exceed --max-downtime stops before the member is evicted, and undo \
+         deletes the copy",
     );
 
-    // The last changes are copied only when the pod is gone, so they cannot be copied before the copy pod is deleted.
-    namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":["example.com/hold"]}}"#);
-    let moving = Running::begin_until(namespace, &["migrate", "db-2", "--to", &target, "--yes"], "/12 evict pod/db-2");
-    namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1"]).ok();
+    // The last changes are copied only when the pod is gone, so they cannot be copied before the
+    // copy pod is deleted.
+    namespace.patch(
+        "pod/db-2",
+        r#"{"metadata":{"finalizers":["example.com/hold"]}}"#,
+    );
+    let moving = Running::begin_until(
+        namespace,
+        &["migrate", "db-2", "--to", &target, "--yes"],
+        "/12 evict pod/db-2",
+    );
+    namespace
+        .kubectl(&[
+            "delete",
+            "pod",
+            "kubectl-stateful-db-2-target",
+            "--grace-period=1",
+        ])
+        .ok();
     namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":null}}"#);
     let ended = moving.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     assert_eq!(node_of(&namespace.until_ready("db", 3), "db-2"), target);
     assert_no_leftovers(namespace, &source.name);
-    proves("a copy pod that is deleted while the member is down is created again for the final pass");
+    proves(
+        "a copy pod that is deleted while the member is down is created again for the final pass",
+    );
 }
 
 impl FaultyClient<'_> {
-    /// Migrates the member. On a busy machine a member may be not ready for a moment, so the migration is refused: it is then repeated, unless the
-    /// injected fault caused the refusal.
+    /// Migrates the member. On a busy machine a member may be not ready for a moment, so the
+    /// migration is refused: it is then repeated, unless the injected fault caused the refusal.
     fn migrate(&self, to: &str, fault: Option<(u32, Fault)>) -> CommandResult {
-        eventually("a migration that starts", || match self.call(&["migrate", "db-2", "--to", to, "--yes"], fault) {
-            refused if refused.code == 4 && !self.proxy.has_happened() => Err(refused.stderr),
-            result => Ok(result),
+        eventually("a migration that starts", || {
+            match self.call(&["migrate", "db-2", "--to", to, "--yes"], fault) {
+                refused if refused.code == 4 && !self.proxy.has_happened() => Err(refused.stderr),
+                result => Ok(result),
+            }
         })
     }
 }
 
 /// Injects a fault, then resumes or undoes the run; returns whether the fault happened.
 fn case(client: &FaultyClient<'_>, to: &str, (at, fault, back): Case) -> bool {
-    let case = format!("{fault:?} at {at}, {}", if back { "undone" } else { "resumed" });
+    let case = format!(
+        "{fault:?} at {at}, {}",
+        if back { "undone" } else { "resumed" }
+    );
     print_screen(&case);
     let first = client.migrate(to, Some((at, fault)));
     let happened = client.proxy.has_happened();
@@ -294,7 +465,12 @@ fn a_migration_survives_faults_at_every_request_and_command() {
     let client = FaultyClient::new(&namespace, &upstream);
     let clean = client.migrate(&second, None);
     let lines: Vec<&str> = clean.stderr.lines().collect();
-    assert_eq!(clean.code, 0, "{}", lines[lines.len().saturating_sub(20)..].join("\n"));
+    assert_eq!(
+        clean.code,
+        0,
+        "{}",
+        lines[lines.len().saturating_sub(20)..].join("\n")
+    );
     let requests = client.proxy.seen();
     let (all, chosen) = cases(requests, &FAULTS, CASES);
     let (mut result, mut happened) = (0, 0);
@@ -305,7 +481,11 @@ fn a_migration_survives_faults_at_every_request_and_command() {
         let report = namespace.until("db", "three healthy members", |report| {
             report["head"]["ready"] == 3 && streams(row(report, "db-2"))
         });
-        assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume, before {chosen:?}");
+        assert_eq!(
+            listing(&namespace, "db-2"),
+            before,
+            "the same files on the volume, before {chosen:?}"
+        );
         let at = node_of(&report, "db-2");
         let to = if at == first { &second } else { &first };
         happened += usize::from(case(&client, to, chosen));
@@ -313,11 +493,19 @@ fn a_migration_survives_faults_at_every_request_and_command() {
         result += 1;
     }
     namespace.until_ready("db", 3);
-    assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume");
-    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
+    assert_eq!(
+        listing(&namespace, "db-2"),
+        before,
+        "the same files on the volume"
+    );
+    assert!(
+        happened * 2 >= result,
+        "only {happened} of {result} faults happened"
+    );
     proves(format!(
-        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed or undone: \
-         the member runs on one of the two nodes with all its files, and no temporary object remains; its data was safe in all {} states of \
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} \
+         requests and commands, resumed or undone: the member runs on one of the two nodes with \
+         all its files, and no temporary object remains; its data was safe in all {} states of \
          volumes and pods",
         FAULTS.len(),
         volume_watch.assert_never_at_risk()

@@ -3,20 +3,26 @@
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run, volume_state};
+use crate::support::{
+    Namespace, Node, Running, VolumeWatch, eventually, proves, run, volume_state,
+};
 
-/// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
+/// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not
+/// ready on the node that another file names.
 fn set() -> String {
     let ends = "'trap exit TERM; while";
-    let lingers = "'end() { while [ -e /data/lingers ]; do date >>/data/dates; usleep 2000; done; exit; }; trap end TERM; \
-         test -e /data/not-on-$NODE || httpd -p 8080; while";
+    let lingers = "'end() { while [ -e /data/lingers ]; do date >>/data/dates; usleep 2000; done; \
+                   exit; }; trap end TERM; test -e /data/not-on-$NODE || httpd -p 8080; while";
     let ready = "env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
           readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
           securityContext: {allow";
     let changes = [
         (ends, lingers),
         ("securityContext: {allow", ready),
-        ("terminationGracePeriodSeconds: 5", "terminationGracePeriodSeconds: 20"),
+        (
+            "terminationGracePeriodSeconds: 5",
+            "terminationGracePeriodSeconds: 20",
+        ),
     ];
     changes.iter().fold(SET.to_owned(), |set, (from, to)| {
         assert!(set.contains(from), "{from}");
@@ -29,12 +35,21 @@ pub(crate) fn of(namespace: &Namespace) -> Move<'_> {
     let report = namespace.until_ready("web", 3);
     let source = Node::new(&node_of(&report, "web-0"));
     let target = Node::new(&other_node(&source.name));
-    Move { namespace, set: "web", member: "web-0", source, target, flags: &["--allow", "unknown-role"] }
+    Move {
+        namespace,
+        set: "web",
+        member: "web-0",
+        source,
+        target,
+        flags: &["--allow", "unknown-role"],
+    }
 }
 
 impl Move<'_> {
     pub(crate) fn exec(&self, script: &str) -> String {
-        self.namespace.exec(self.member, &["sh", "-ec", script]).ok()
+        self.namespace
+            .exec(self.member, &["sh", "-ec", script])
+            .ok()
     }
 
     /// Names the current volumes of the member.
@@ -44,11 +59,14 @@ impl Move<'_> {
 
     /// Names the node of the member; empty if it is pending or does not exist.
     pub(crate) fn current_node(&self) -> String {
-        self.namespace.try_field(&format!("pod/{}", self.member), "{.spec.nodeName}").unwrap_or_default()
+        self.namespace
+            .try_field(&format!("pod/{}", self.member), "{.spec.nodeName}")
+            .unwrap_or_default()
     }
 }
 
-/// Starts a StatefulSet with a file on both volumes of the member to migrate; returns the nodes of all members.
+/// Starts a StatefulSet with a file on both volumes of the member to migrate; returns the nodes of
+/// all members.
 fn begin(namespace: &Namespace) -> [Node; 3] {
     require_mover();
     namespace.apply(&set());
@@ -58,8 +76,14 @@ fn begin(namespace: &Namespace) -> [Node; 3] {
 }
 
 fn assert_data_complete(namespace: &Namespace, volume_watch: VolumeWatch<'_>) {
-    assert_eq!(of(namespace).exec("cat /data/kept /logs/kept"), "here\nhere\n");
-    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
+    assert_eq!(
+        of(namespace).exec("cat /data/kept /logs/kept"),
+        "here\nhere\n"
+    );
+    proves(format!(
+        "the data was safe in all {} states of volumes and pods",
+        volume_watch.assert_never_at_risk()
+    ));
 }
 
 #[test]
@@ -79,28 +103,46 @@ fn faults_at_the_end_of_a_migration_lose_no_data() {
 fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     let before = of.volumes();
     let set_finalizers = |by: &str| {
-        let patch = format!(r#"{{"metadata": {{"finalizers": ["kubernetes.io/pvc-protection"{by}]}}}}"#);
+        let patch =
+            format!(r#"{{"metadata": {{"finalizers": ["kubernetes.io/pvc-protection"{by}]}}}}"#);
         of.namespace.patch("pvc/logs-web-0", &patch);
     };
     set_finalizers(r#", "example.com/held""#);
-    let begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "downtime"]);
+    let begun = of.begin(
+        "the old pvc/logs-web-0 is terminating",
+        &["--allow", "downtime"],
+    );
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     eventually("the other PVC has its new volume", || {
-        let volume = of.namespace.try_field("pvc/data-web-0", "{.spec.volumeName}").unwrap_or_default();
-        if volume == before[0] { Err(volume) } else { Ok(()) }
+        let volume = of
+            .namespace
+            .try_field("pvc/data-web-0", "{.spec.volumeName}")
+            .unwrap_or_default();
+        if volume == before[0] {
+            Err(volume)
+        } else {
+            Ok(())
+        }
     });
-    assert_eq!(of.current_node(), "", "with volumes on two nodes, the pod cannot be scheduled");
+    assert_eq!(
+        of.current_node(),
+        "",
+        "with volumes on two nodes, the pod cannot be scheduled"
+    );
     let mut back = Running::begin(of.namespace, &["undo", "web", "--yes", "--take-over"]);
     back.wait_for_output("the old pvc/logs-web-0 is terminating");
-    of.namespace.patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
+    of.namespace
+        .patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
     let ended = back.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
-    of.namespace.changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
+    of.namespace
+        .changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     proves(
-        "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
+        "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both \
+         old volumes again",
     );
 }
 
@@ -112,10 +154,16 @@ fn the_pod_is_force_deleted(of: &Move<'_>) {
     let ended = begun.end();
     let output = ended.combined();
     let writes = "something still writes to the volume";
-    assert!(output.contains(writes) && output.contains("all steps were undone"), "{output}");
+    assert!(
+        output.contains(writes) && output.contains("all steps were undone"),
+        "{output}"
+    );
     of.assert_on_source();
     of.exec("rm /data/lingers");
-    proves("19, 22: a server that still writes after its pod was force-deleted is detected, and no PVC is rebound");
+    proves(
+        "19, 22: a server that still writes after its pod was force-deleted is detected, and no \
+         PVC is rebound",
+    );
 }
 
 /// Row 30: the member does not start on the target.
@@ -125,19 +173,38 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     let refused = of.recover("undo");
-    assert!(refused.code == 4 && refused.stderr.contains("stateful migrate web-0 --to"), "{refused:?}");
-    of.kubectl(&["wait", "pod/web-0", "--for=jsonpath={.status.phase}=Running"]);
+    assert!(
+        refused.code == 4 && refused.stderr.contains("stateful migrate web-0 --to"),
+        "{refused:?}"
+    );
+    of.kubectl(&[
+        "wait",
+        "pod/web-0",
+        "--for=jsonpath={.status.phase}=Running",
+    ]);
     of.exec("echo there >/data/written-there");
-    of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
+    of.namespace
+        .stateful(&["undo", "web", "--yes", "--take-over", "--abandon"])
+        .ok();
     of.source.uncordon();
-    let back = ["migrate", "web-0", "--to", &of.source.name, "--allow", "unknown-role"];
-    of.namespace.refuses(&back, &["web-0 is not ready", "--allow crash"]);
-    of.namespace.changes(&[&back[..], &["--allow", "crash", "--yes"]].concat());
+    let back = [
+        "migrate",
+        "web-0",
+        "--to",
+        &of.source.name,
+        "--allow",
+        "unknown-role",
+    ];
+    of.namespace
+        .refuses(&back, &["web-0 is not ready", "--allow crash"]);
+    of.namespace
+        .changes(&[&back[..], &["--allow", "crash", "--yes"]].concat());
     of.target.uncordon();
     of.assert_on_source();
     assert_eq!(of.exec("cat /data/written-there"), "there\n");
     of.exec("rm /data/not-on-*");
-    of.namespace.changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
+    of.namespace
+        .changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     proves("30: a member that does not start on the target can be migrated back with its new data");
 }
 
@@ -147,8 +214,12 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     of.namespace.changes(&of.words());
     let dead = of.target.kill();
     of.target.until_down();
-    of.namespace.refuses(&["cleanup", "web-0"], &["web-0 is not ready"]);
-    assert_eq!(before.each_ref().map(|volume| volume_state(volume)), ["Released Retain"; 2]);
+    of.namespace
+        .refuses(&["cleanup", "web-0"], &["web-0 is not ready"]);
+    assert_eq!(
+        before.each_ref().map(|volume| volume_state(volume)),
+        ["Released Retain"; 2]
+    );
     drop(dead);
     of.runs_on(&of.target);
     proves("31: while the target is down, the old volumes are kept, and cleanup is refused");
@@ -156,8 +227,16 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     let gone = of.source.kill();
     run("kubectl", &["delete", "node", &of.source.name]).ok();
     let finished = of.namespace.changes(&["cleanup", "web-0", "--yes"]);
-    assert!(finished.stderr.contains(&format!("node/{} is down or deleted", of.source.name)), "{finished:?}");
-    assert_eq!(before.each_ref().map(|volume| volume_state(volume)), [""; 2]);
+    assert!(
+        finished
+            .stderr
+            .contains(&format!("node/{} is down or deleted", of.source.name)),
+        "{finished:?}"
+    );
+    assert_eq!(
+        before.each_ref().map(|volume| volume_state(volume)),
+        [""; 2]
+    );
     drop(gone);
     of.namespace.until_ready("web", 3);
     proves("34: old volumes on a node that no longer exists are deleted from the API");

@@ -1,4 +1,5 @@
-//! What other users do during a migration, and nodes that fail. The numbers are those of docs/migrate-faults.md.
+//! What other users do during a migration, and nodes that fail. The numbers are those of
+//! docs/migrate-faults.md.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -7,8 +8,8 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::{assert_no_leftovers, node_of, other_node, require_mover};
 use crate::postgres::{start, start_from, streams};
 use crate::support::{
-    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, run,
-    workload,
+    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen,
+    proves, row, run, workload,
 };
 
 /// How long a member that must stay down is observed: the scheduler would have placed it by then.
@@ -37,7 +38,14 @@ impl<'n> Move<'n> {
         });
         let source = Node::new(&node_of(&report, "db-2"));
         let target = Node::new(&other_node(&source.name));
-        Self { namespace, set: "db", member: "db-2", source, target, flags: &[] }
+        Self {
+            namespace,
+            set: "db",
+            member: "db-2",
+            source,
+            target,
+            flags: &[],
+        }
     }
 
     /// The command line.
@@ -50,7 +58,11 @@ impl<'n> Move<'n> {
     pub(crate) fn begin(&self, until: &str, more: &[&str]) -> Running {
         eventually(until, || {
             let mut begun = Running::begin(self.namespace, &[&self.words()[..], more].concat());
-            if begun.prints(until) { Ok(begun) } else { Err(begun.end().combined()) }
+            if begun.prints(until) {
+                Ok(begun)
+            } else {
+                Err(begun.end().combined())
+            }
         })
     }
 
@@ -64,7 +76,9 @@ impl<'n> Move<'n> {
     /// Resumes or undoes the run.
     pub(crate) fn recover(&self, verb: &str) -> CommandResult {
         // The lease of a killed run is valid for some time.
-        let result = self.namespace.stateful(&[verb, self.set, "--yes", "--take-over"]);
+        let result = self
+            .namespace
+            .stateful(&[verb, self.set, "--yes", "--take-over"]);
         print_screen(&result.combined());
         result
     }
@@ -86,15 +100,23 @@ impl<'n> Move<'n> {
     fn assert_on_target(&self) {
         self.runs_on(&self.target);
         // Earlier faults may have left copies whose data is unknown.
-        self.namespace.changes(&["cleanup", self.member, "--yes", "--allow", "data-loss"]);
+        self.namespace
+            .changes(&["cleanup", self.member, "--yes", "--allow", "data-loss"]);
     }
 
     /// Makes both nodes schedulable, as a person on call would.
     pub(crate) fn remove_taints_and_cordons(&self) {
         for node in [&self.source, &self.target] {
             let taints = node.field("{.spec.taints[*].key}");
-            for key in taints.split_whitespace().filter(|key| key.contains("kubectl-stateful")) {
-                run("kubectl", &["taint", "node", &node.name, &format!("{key}-")]).ok();
+            for key in taints
+                .split_whitespace()
+                .filter(|key| key.contains("kubectl-stateful"))
+            {
+                run(
+                    "kubectl",
+                    &["taint", "node", &node.name, &format!("{key}-")],
+                )
+                .ok();
             }
             node.uncordon();
         }
@@ -112,30 +134,49 @@ fn begin(namespace: &Namespace) {
     fill(namespace);
 }
 
-/// The same with servers that stop after a delay. Each node has a member, and with `OrderedReady` the one on a failed target would
-/// keep the controller from creating the migrated pod.
+/// The same with servers that stop after a delay. Each node has a member, and with `OrderedReady`
+/// the one on a failed target would keep the controller from creating the migrated pod.
 fn begin_slow_to_stop(namespace: &Namespace) {
     require_mover();
-    let hook = "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
+    let hook =
+        "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
     let manifest = workload("postgres")
-        .replace("terminationGracePeriodSeconds: 60", "terminationGracePeriodSeconds: 20")
-        .replace("  serviceName: db\n", "  serviceName: db\n  podManagementPolicy: Parallel\n");
-    start_from(namespace, &manifest.replacen("        readinessProbe:\n", hook, 1));
+        .replace(
+            "terminationGracePeriodSeconds: 60",
+            "terminationGracePeriodSeconds: 20",
+        )
+        .replace(
+            "  serviceName: db\n",
+            "  serviceName: db\n  podManagementPolicy: Parallel\n",
+        );
+    start_from(
+        namespace,
+        &manifest.replacen("        readinessProbe:\n", hook, 1),
+    );
     fill(namespace);
 }
 
 fn fill(namespace: &Namespace) {
-    namespace.sql("db-0", "CREATE TABLE much AS SELECT n, md5(n::text) FROM generate_series(1, 200000) n");
+    namespace.sql(
+        "db-0",
+        "CREATE TABLE much AS SELECT n, md5(n::text) FROM generate_series(1, 200000) n",
+    );
 }
 
 /// Checks on the migrated member that the initial data is complete.
 fn assert_data_complete(namespace: &Namespace) {
-    assert_eq!(namespace.sql("db-2", "SELECT count(*) FROM much").trim(), "200000");
+    assert_eq!(
+        namespace.sql("db-2", "SELECT count(*) FROM much").trim(),
+        "200000"
+    );
 }
 
 fn uncordoned(namespace: &Namespace) -> Vec<Node> {
     let report = namespace.until_ready("db", 3);
-    ["db-0", "db-1", "db-2"].iter().map(|pod| Node::new(&node_of(&report, pod))).collect()
+    ["db-0", "db-1", "db-2"]
+        .iter()
+        .map(|pod| Node::new(&node_of(&report, pod)))
+        .collect()
 }
 
 #[test]
@@ -149,7 +190,10 @@ fn changes_by_other_users_lose_no_data() {
     objects_are_deleted_during_the_copy(&Move::of(&namespace));
     the_client_is_killed(&Move::of(&namespace));
     assert_data_complete(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
+    proves(format!(
+        "the data was safe in all {} states of volumes and pods",
+        volume_watch.assert_never_at_risk()
+    ));
     the_namespace_is_deleted(&Move::of(&namespace));
 }
 
@@ -179,9 +223,15 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
     let binding = ClusterObject::new("validatingadmissionpolicybinding", &name);
     let before = of.namespace.field("pod/db-2", "{.metadata.uid}");
     let refused = eventually("the policy is in force", || {
-        let result = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
+        let result = of
+            .namespace
+            .stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
         let expected = result.combined().contains("volumes are the storage team's");
-        if result.code != 0 && expected { Ok(result) } else { Err(result.combined()) }
+        if result.code != 0 && expected {
+            Ok(result)
+        } else {
+            Err(result.combined())
+        }
     });
     print_screen(&refused.combined());
     drop(binding);
@@ -189,41 +239,74 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
     assert_eq!(of.recover("undo").code, 0);
     of.assert_on_source();
     proves(
-        "4: if the reclaim policy cannot be changed, the message of the API server is shown, before the member is interrupted",
+        "4: if the reclaim policy cannot be changed, the message of the API server is shown, \
+         before the member is interrupted",
     );
 }
 
 /// Rows 2, 7, 10 and 13 in one run. The scenes have one deletion at a time.
 fn objects_are_deleted_during_the_copy(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[SLOW_COPY]);
-    of.kubectl(&["delete", "pod/db-2", "pvc/kubectl-stateful-data-db-2", "--wait=false"]);
-    let [reader, writer] = ["kubectl-stateful-db-2-source", "kubectl-stateful-db-2-target"];
-    of.kubectl(&["delete", "pod", writer, reader, "--grace-period=1", "--wait=false"]);
-    let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
+    of.kubectl(&[
+        "delete",
+        "pod/db-2",
+        "pvc/kubectl-stateful-data-db-2",
+        "--wait=false",
+    ]);
+    let [reader, writer] = [
+        "kubectl-stateful-db-2-source",
+        "kubectl-stateful-db-2-target",
+    ];
+    of.kubectl(&[
+        "delete",
+        "pod",
+        writer,
+        reader,
+        "--grace-period=1",
+        "--wait=false",
+    ]);
+    let second = of
+        .namespace
+        .stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
     assert_eq!(second.code, 6, "{second:?}");
     print_screen(&second.combined());
     proves("2: the refusal names the user who holds the lock");
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_target();
-    proves("7, 10, 13: the copy continues after the member's pod, both copy pods and the new PVC were deleted");
+    proves(
+        "7, 10, 13: the copy continues after the member's pod, both copy pods and the new PVC were \
+         deleted",
+    );
 }
 
 /// Row 20: the client is killed.
 fn the_client_is_killed(of: &Move<'_>) {
     of.killed_while_down();
-    let claim = || of.namespace.field("pvc/data-db-2", "{.metadata.uid} {.spec.volumeName}");
-    of.namespace.until_field("pod/db-2", "{.status.phase}", "Pending");
+    let claim = || {
+        of.namespace
+            .field("pvc/data-db-2", "{.metadata.uid} {.spec.volumeName}")
+    };
+    of.namespace
+        .until_field("pod/db-2", "{.status.phase}", "Pending");
     let before = claim();
     sleep(OBSERVED);
     of.kubectl(&["delete", "pod", "db-2", "--wait=true"]);
     sleep(OBSERVED);
-    assert_eq!(of.namespace.try_field("pod/db-2", "{.spec.nodeName}").unwrap_or_default(), "");
+    assert_eq!(
+        of.namespace
+            .try_field("pod/db-2", "{.spec.nodeName}")
+            .unwrap_or_default(),
+        ""
+    );
     assert_eq!(claim(), before);
     let resumed = of.recover("resume");
     assert_eq!(resumed.code, 0, "{resumed:?}");
     of.assert_on_target();
-    proves("20: after the client was killed, the member is pending until `resume`, even if its pod is deleted");
+    proves(
+        "20: after the client was killed, the member is pending until `resume`, even if its pod is \
+         deleted",
+    );
 }
 
 /// Row 29: another user deletes the namespace.
@@ -234,14 +317,29 @@ fn the_namespace_is_deleted(of: &Move<'_>) {
     let name = &of.namespace.name;
     run("kubectl", &["delete", "namespace", name, "--timeout=120s"]).ok();
     for volume in [old, new] {
-        let has = ["get", "pv", &volume, "-o", "jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}"];
+        let has = [
+            "get",
+            "pv",
+            &volume,
+            "-o",
+            "jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}",
+        ];
         let has = eventually("a released volume", || match run("kubectl", &has).stdout {
             bound if bound.starts_with("Bound") => Err(bound),
             has => Ok(has),
         });
         assert_eq!(has, "Released Retain", "{volume}");
-        run("kubectl", &["patch", "pv", &volume, "-p", r#"{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}"#])
-            .ok();
+        run(
+            "kubectl",
+            &[
+                "patch",
+                "pv",
+                &volume,
+                "-p",
+                r#"{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}"#,
+            ],
+        )
+        .ok();
     }
     of.remove_taints_and_cordons();
     proves("29: if the namespace is deleted, both volumes remain with all data");
@@ -260,22 +358,31 @@ fn node_failures_while_a_member_is_down_lose_no_data() {
     the_member_does_not_stop(&Move::of(&namespace));
     the_source_fails(&Move::of(&namespace));
     assert_data_complete(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
+    proves(format!(
+        "the data was safe in all {} states of volumes and pods",
+        volume_watch.assert_never_at_risk()
+    ));
 }
 
 /// Row 21: the target node fails.
 fn the_target_fails(of: &Move<'_>) {
     let begun = of.begin("pod/db-2 is terminating", &[]);
     let dead = of.target.kill();
-    let state = "{.spec.nodeName} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp}";
-    of.namespace.until_field("pod/db-2", state, &format!("{} true", of.source.name));
+    let state =
+        "{.spec.nodeName} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp}";
+    of.namespace
+        .until_field("pod/db-2", state, &format!("{} true", of.source.name));
     drop(dead);
     let ended = begun.end();
     assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
+    assert!(
+        ended.combined().contains("all steps were undone"),
+        "{ended:?}"
+    );
     of.assert_on_source();
     proves(
-        "21: the target fails while the member is down: the member starts on its old volume before the target is back",
+        "21: the target fails while the member is down: the member starts on its old volume before \
+         the target is back",
     );
 }
 
@@ -288,8 +395,13 @@ fn the_member_does_not_stop(of: &Move<'_>) {
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_target();
     proves(format!(
-        "17: a server that does not stop gets its full grace period, and is copied after it was killed: {}",
-        ended.stderr.lines().find(|line| line.contains("was down for")).unwrap_or_default()
+        "17: a server that does not stop gets its full grace period, and is copied after it was \
+         killed: {}",
+        ended
+            .stderr
+            .lines()
+            .find(|line| line.contains("was down for"))
+            .unwrap_or_default()
     ));
 }
 
@@ -307,6 +419,7 @@ fn the_source_fails(of: &Move<'_>) {
     assert_eq!(resumed.code, 0, "{resumed:?}");
     of.assert_on_target();
     proves(
-        "18: the source fails while the member stops: when the node is back, the final pass is made with a new reader",
+        "18: the source fails while the member stops: when the node is back, the final pass is \
+         made with a new reader",
     );
 }

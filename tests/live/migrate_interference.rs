@@ -1,5 +1,5 @@
-//! A migration is killed at a random message, other users change the cluster, and the run is resumed or undone. `tests/scenes` does the same
-//! with many more cases.
+//! A migration is killed at a random message, other users change the cluster, and the run is
+//! resumed or undone. `tests/scenes` does the same with many more cases.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
@@ -40,11 +40,13 @@ struct Case<'n> {
 }
 
 impl Case<'_> {
-    /// Writes to both volumes, if the member runs with its data. After its PVC was deleted, it may have started empty.
+    /// Writes to both volumes, if the member runs with its data. After its PVC was deleted, it may
+    /// have started empty.
     fn write(&mut self) {
         let line = fastrand::u64(..).to_string();
         let script = format!(
-            "test -e /data/writes && echo {line} >>/data/writes && echo {line} >>/logs/writes && sync /data/writes /logs/writes"
+            "test -e /data/writes && echo {line} >>/data/writes && echo {line} >>/logs/writes && \
+             sync /data/writes /logs/writes"
         );
         if self.of.namespace.exec("web-0", &["sh", "-c", &script]).code == 0 {
             self.writes.push(line);
@@ -52,13 +54,25 @@ impl Case<'_> {
     }
 
     fn interfere(&mut self, random: &mut Rng) {
-        let delete =
-            |objects: &[&str]| self.of.kubectl(&[&["delete", "--wait=false", "--ignore-not-found"], objects].concat());
+        let delete = |objects: &[&str]| {
+            self.of
+                .kubectl(&[&["delete", "--wait=false", "--ignore-not-found"], objects].concat())
+        };
         let policy = || {
-            let volume = self.of.namespace.try_field("pvc/data-web-0", "{.spec.volumeName}").unwrap_or_default();
+            let volume = self
+                .of
+                .namespace
+                .try_field("pvc/data-web-0", "{.spec.volumeName}")
+                .unwrap_or_default();
             self.of
                 .namespace
-                .kubectl(&["get", "pv", &volume, "-o", "jsonpath={.spec.persistentVolumeReclaimPolicy}"])
+                .kubectl(&[
+                    "get",
+                    "pv",
+                    &volume,
+                    "-o",
+                    "jsonpath={.spec.persistentVolumeReclaimPolicy}",
+                ])
                 .stdout
         };
         let choice = random.u8(..7);
@@ -67,7 +81,10 @@ impl Case<'_> {
             0..3 => self.of.remove_taints_and_cordons(),
             3 => delete(&["pod/web-0"]),
             4 if policy() == "Retain" => delete(&["pvc/data-web-0", "pod/web-0"]),
-            5 => delete(&["pod/kubectl-stateful-web-0-source", "pod/kubectl-stateful-web-0-target"]),
+            5 => delete(&[
+                "pod/kubectl-stateful-web-0-source",
+                "pod/kubectl-stateful-web-0-target",
+            ]),
             _ => {
                 self.of.kubectl(&["cordon", &self.of.source.name]);
                 delete(&["pod/web-0"]);
@@ -77,19 +94,40 @@ impl Case<'_> {
         self.write();
     }
 
-    /// The arguments of the command that `status` suggests for the unfinished run. An override is named only by the refusal.
+    /// The arguments of the command that `status` suggests for the unfinished run. An override is
+    /// named only by the refusal.
     fn suggestion(&self) -> Option<Vec<String>> {
         let report = self.of.namespace.report("web", &[]);
-        let finding = report["findings"].as_array()?.iter().find(|finding| finding["code"] == "unfinished-run")?;
-        if let Some(action) = finding["options"][0]["action"].as_str().filter(|action| action.contains("override")) {
+        let finding = report["findings"]
+            .as_array()?
+            .iter()
+            .find(|finding| finding["code"] == "unfinished-run")?;
+        if let Some(action) = finding["options"][0]["action"]
+            .as_str()
+            .filter(|action| action.contains("override"))
+        {
             let command = action.split('`').nth(1).unwrap_or("no command");
-            let refusal = self.of.namespace.stateful(&[command, "web", "--yes"]).stderr;
-            let named = refusal.split_once(&format!("`{command} --volume ")).map_or("no override", |(_, named)| named);
+            let refusal = self
+                .of
+                .namespace
+                .stateful(&[command, "web", "--yes"])
+                .stderr;
+            let named = refusal
+                .split_once(&format!("`{command} --volume "))
+                .map_or("no override", |(_, named)| named);
             let check = named.split('`').next().unwrap_or_default();
-            return Some([command, "web", "--volume", check, "--yes"].map(str::to_owned).into());
+            return Some(
+                [command, "web", "--volume", check, "--yes"]
+                    .map(str::to_owned)
+                    .into(),
+            );
         }
-        let words =
-            finding["next"].as_str().unwrap_or("no command").split(' ').skip(2).take_while(|word| *word != "-n");
+        let words = finding["next"]
+            .as_str()
+            .unwrap_or("no command")
+            .split(' ')
+            .skip(2)
+            .take_while(|word| *word != "-n");
         Some(words.chain(["--yes"]).map(str::to_owned).collect())
     }
 
@@ -110,7 +148,9 @@ impl Case<'_> {
         }
         if let Some(command) = self.suggestion() {
             println!("  {command:?}, as suggested");
-            self.of.namespace.changes(&command.iter().map(String::as_str).collect::<Vec<_>>());
+            self.of
+                .namespace
+                .changes(&command.iter().map(String::as_str).collect::<Vec<_>>());
         }
         assert_no_leftovers(self.of.namespace, &self.of.source.name);
         assert_no_leftovers(self.of.namespace, &self.of.target.name);
@@ -119,7 +159,11 @@ impl Case<'_> {
             for file in ["/data/writes", "/logs/writes"] {
                 let read = self.of.namespace.exec("web-0", &["cat", file]);
                 let found: BTreeSet<&str> = read.stdout.lines().collect();
-                if let Some(lost) = self.writes.iter().find(|line| !found.contains(line.as_str())) {
+                if let Some(lost) = self
+                    .writes
+                    .iter()
+                    .find(|line| !found.contains(line.as_str()))
+                {
                     return Err(format!("{file} lacks {lost:?}: {}", read.combined()));
                 }
             }
@@ -138,7 +182,14 @@ fn the_member_runs_with_every_write_after_any_interruption() {
     of(&namespace).exec("touch /data/writes");
     let mut writes = Vec::new();
     for seed in first.parse().expect("a number")..end.parse().expect("a number") {
-        Case { of: of(&namespace), writes: &mut writes }.run(seed);
+        Case {
+            of: of(&namespace),
+            writes: &mut writes,
+        }
+        .run(seed);
     }
-    proves(format!("seeds {seeds}: all {} acknowledged writes are on the volumes that the member uses", writes.len()));
+    proves(format!(
+        "seeds {seeds}: all {} acknowledged writes are on the volumes that the member uses",
+        writes.len()
+    ));
 }

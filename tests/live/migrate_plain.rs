@@ -1,4 +1,5 @@
-//! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security Standard.
+//! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security
+//! Standard.
 
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::support::{Namespace, Node, Running, VolumeWatch, proves, run};
@@ -58,30 +59,58 @@ fn exec(namespace: &Namespace, script: &str) -> String {
 fn kept(namespace: &Namespace) -> String {
     exec(
         namespace,
-        "find /data/kept /logs/kept -exec stat -c '%n %f %u %g %s %Y' {} + && sha256sum /data/kept/* /logs/kept/*",
+        "find /data/kept /logs/kept -exec stat -c '%n %f %u %g %s %Y' {} + && sha256sum \
+         /data/kept/* /logs/kept/*",
     )
 }
 
 fn lines(namespace: &Namespace) -> usize {
-    exec(namespace, "wc -l </data/dates").trim().parse().expect("a number")
+    exec(namespace, "wc -l </data/dates")
+        .trim()
+        .parse()
+        .expect("a number")
 }
 
-/// Starts a migration and kills the client while the member is down; another pod of the StatefulSet is replaced in the meantime.
+/// Starts a migration and kills the client while the member is down; another pod of the StatefulSet
+/// is replaced in the meantime.
 fn stays_down(namespace: &Namespace, target: &str) {
-    let words = ["migrate", "web-0", "--to", target, "--yes", "--allow", "unknown-role"];
+    let words = [
+        "migrate",
+        "web-0",
+        "--to",
+        target,
+        "--yes",
+        "--allow",
+        "unknown-role",
+    ];
     // The finalizer keeps the run from its last copy, after which it could not be resumed.
-    namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":["example.com/hold"]}}"#);
+    namespace.patch(
+        "pod/web-0",
+        r#"{"metadata":{"finalizers":["example.com/hold"]}}"#,
+    );
     let begun = Running::begin_until(namespace, &words, "finalizer example.com/hold");
     begun.signal("-KILL");
     begun.end();
     namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":null}}"#);
-    let uids = |pod: &str| namespace.try_field(&format!("pod/{pod}"), "{.metadata.uid}").unwrap_or_default();
+    let uids = |pod: &str| {
+        namespace
+            .try_field(&format!("pod/{pod}"), "{.metadata.uid}")
+            .unwrap_or_default()
+    };
     let before = uids("web-1");
     namespace.recreate(&["web-1"]);
     assert_ne!(uids("web-1"), before);
-    assert_eq!(namespace.try_field("pod/web-0", "{.spec.nodeName}").unwrap_or_default(), "");
+    assert_eq!(
+        namespace
+            .try_field("pod/web-0", "{.spec.nodeName}")
+            .unwrap_or_default(),
+        ""
+    );
     namespace.changes(&["resume", "web", "--yes", "--take-over"]);
-    proves("in a StatefulSet that starts its pods in parallel, one member stays down while another one is replaced");
+    proves(
+        "in a StatefulSet that starts its pods in parallel, one member stays down while another \
+         one is replaced",
+    );
 }
 
 #[test]
@@ -97,34 +126,56 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     let first = Node::new(&node_of(&report, "web-0"));
     let second = Node::new(&other_node(&first.name));
     let _uncordoned = [first.uncordoned_at_end(), second.uncordoned_at_end()];
-    namespace.refuses(&["migrate", "web-0"], &["cluster role unknown", "--allow unknown-role"]);
+    namespace.refuses(
+        &["migrate", "web-0"],
+        &["cluster role unknown", "--allow unknown-role"],
+    );
 
-    // Modes that the kubelet does not change: it gives the volume's group full access whenever a pod starts.
-    let files = "mkdir -m 2770 /data/kept /logs/kept && head -c 100000 /dev/urandom >/data/kept/a && \
-                 cp /data/kept/a /logs/kept/b && chmod 660 /data/kept/a && chmod 770 /logs/kept/b";
+    // Modes that the kubelet does not change: it gives the volume's group full access whenever a
+    // pod starts.
+    let files = "mkdir -m 2770 /data/kept /logs/kept && head -c 100000 /dev/urandom >/data/kept/a \
+                 && cp /data/kept/a /logs/kept/b && chmod 660 /data/kept/a && chmod 770 \
+                 /logs/kept/b";
     exec(&namespace, files);
     let before = kept(&namespace);
     let volume_watch = VolumeWatch::begin(&namespace);
     stays_down(&namespace, &second.name);
     assert_eq!(kept(&namespace), before);
 
-    let migrations = std::env::var("KUBECTL_STATEFUL_MOVES").map_or(MOVES, |text| text.parse().expect("a number"));
+    let migrations = std::env::var("KUBECTL_STATEFUL_MOVES")
+        .map_or(MOVES, |text| text.parse().expect("a number"));
     for turn in 0..migrations {
-        let (from, to) = if turn % 2 == 0 { (&second, &first) } else { (&first, &second) };
+        let (from, to) = if turn % 2 == 0 {
+            (&second, &first)
+        } else {
+            (&first, &second)
+        };
         for node in [&first, &second] {
             node.uncordon();
         }
         namespace.changes(&["cleanup", "web-0", "--yes"]);
         let written = lines(&namespace);
-        namespace.changes(&["migrate", "web-0", "--to", &to.name, "--yes", "--allow", "unknown-role"]);
+        namespace.changes(&[
+            "migrate",
+            "web-0",
+            "--to",
+            &to.name,
+            "--yes",
+            "--allow",
+            "unknown-role",
+        ]);
         let report = namespace.until_ready("web", 3);
         assert_eq!(node_of(&report, "web-0"), to.name, "from {}", from.name);
         assert_eq!(kept(&namespace), before, "turn {turn}");
-        assert!(lines(&namespace) >= written, "turn {turn}: {} of {written} lines", lines(&namespace));
+        assert!(
+            lines(&namespace) >= written,
+            "turn {turn}: {} of {written} lines",
+            lines(&namespace)
+        );
     }
     proves(format!(
-        "{} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
-         and pods",
+        "{} migrations with two volumes, in a restricted namespace: all files exist, and the data \
+         was safe in all {} states of volumes and pods",
         migrations + 1,
         volume_watch.assert_never_at_risk()
     ));

@@ -1,4 +1,5 @@
-//! A replica set of MongoDB with a key file, under a client that writes with the write concern `majority`.
+//! A replica set of MongoDB with a key file, under a client that writes with the write concern
+//! `majority`.
 
 use std::collections::BTreeSet;
 
@@ -25,18 +26,38 @@ impl ReplicaSet {
         let mut manifest = workload("mongodb").replace("mongo:8.0", &format!("mongo:{version}"));
         let shell = if version == "8.0" { "mongosh" } else { "mongo" };
         if shell == "mongo" {
-            manifest = manifest.replace("--setParameter shutdownTimeoutMillisForSignaledShutdown=3000", "");
+            manifest = manifest.replace(
+                "--setParameter shutdownTimeoutMillisForSignaledShutdown=3000",
+                "",
+            );
         }
-        let mut set = Self { namespace: Namespace::new(&format!("mongo-{test}")), shell };
+        let mut set = Self {
+            namespace: Namespace::new(&format!("mongo-{test}")),
+            shell,
+        };
         set.namespace.probe_timeout = Some("--probe-timeout=30s");
         set.namespace.start(&manifest, "mongo", 3);
         set.until_healthy(3);
-        let uri = "mongodb://root:not-a-secret@mongo-0.mongo,mongo-1.mongo,mongo-2.mongo/shop?replicaSet=shop&authSource=admin";
+        let uri = "mongodb://root:not-a-secret@mongo-0.mongo,mongo-1.mongo,mongo-2.mongo/\
+                   shop?replicaSet=shop&authSource=admin";
         let image = format!("--image=docker.io/library/mongo:{version}");
         set.namespace
-            .kubectl(&["run", "client", &image, "--command", "--", shell, "--quiet", uri, "--eval", WRITER])
+            .kubectl(&[
+                "run",
+                "client",
+                &image,
+                "--command",
+                "--",
+                shell,
+                "--quiet",
+                uri,
+                "--eval",
+                WRITER,
+            ])
             .ok();
-        set.namespace.kubectl(&["wait", "pod/client", "--for=condition=Ready"]).ok();
+        set.namespace
+            .kubectl(&["wait", "pod/client", "--for=condition=Ready"])
+            .ok();
         set.until_written();
         set
     }
@@ -44,11 +65,14 @@ impl ReplicaSet {
     /// Waits for a primary, and for secondaries that are safe to stop.
     #[track_caller]
     pub(crate) fn until_healthy(&self, members: usize) -> Value {
-        self.namespace.until("mongo", "a healthy replica set", |report| {
-            let secondaries =
-                rows(report).iter().filter(|row| row["role"]["value"] == "replica" && row["safe"]["answer"] == "yes");
-            report["head"]["primaries"]["value"][0].is_string() && secondaries.count() == members - 1
-        })
+        self.namespace
+            .until("mongo", "a healthy replica set", |report| {
+                let secondaries = rows(report).iter().filter(|row| {
+                    row["role"]["value"] == "replica" && row["safe"]["answer"] == "yes"
+                });
+                report["head"]["primaries"]["value"][0].is_string()
+                    && secondaries.count() == members - 1
+            })
     }
 
     #[track_caller]
@@ -65,7 +89,9 @@ impl ReplicaSet {
             "--eval",
             script,
         ];
-        self.namespace.exec(pod, &[&[self.shell], &login[..]].concat()).ok()
+        self.namespace
+            .exec(pod, &[&[self.shell], &login[..]].concat())
+            .ok()
     }
 
     pub(crate) fn acknowledged(&self) -> Vec<u64> {
@@ -75,29 +101,47 @@ impl ReplicaSet {
     #[track_caller]
     pub(crate) fn until_written(&self) {
         let before = self.acknowledged().len();
-        eventually("a write", || (self.acknowledged().len() > before).then_some(()).ok_or_else(String::new));
+        eventually("a write", || {
+            (self.acknowledged().len() > before)
+                .then_some(())
+                .ok_or_else(String::new)
+        });
     }
 
     /// The longest time between two acknowledged writes, in milliseconds.
     fn longest_pause(&self) -> u64 {
-        self.acknowledged().windows(2).map(|pair| pair[1] - pair[0]).max().expect("writes")
+        self.acknowledged()
+            .windows(2)
+            .map(|pair| pair[1] - pair[0])
+            .max()
+            .expect("writes")
     }
 
     #[track_caller]
     pub(crate) fn assert_has_every_write(&self, pod: &str) {
         self.until_written();
         let acknowledged = self.acknowledged();
-        let read = r#"db.getMongo().setReadPref("nearest"); print(db.written.distinct("_id").join("\n"))"#;
+        let read =
+            r#"db.getMongo().setReadPref("nearest"); print(db.written.distinct("_id").join("\n"))"#;
         eventually(&format!("all writes on {pod}"), || {
             let stored: BTreeSet<u64> = numbers(&self.eval(pod, read)).into_iter().collect();
-            let lost = acknowledged.iter().filter(|id| !stored.contains(id)).count();
-            if lost == 0 { Ok(()) } else { Err(format!("{lost} are missing")) }
+            let lost = acknowledged
+                .iter()
+                .filter(|id| !stored.contains(id))
+                .count();
+            if lost == 0 {
+                Ok(())
+            } else {
+                Err(format!("{lost} are missing"))
+            }
         });
     }
 
     #[track_caller]
     pub(crate) fn run(&self, line: &str) -> String {
-        self.namespace.changes(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>()).combined()
+        self.namespace
+            .changes(&line.split(' ').chain(["--yes"]).collect::<Vec<_>>())
+            .combined()
     }
 
     #[track_caller]
@@ -105,13 +149,20 @@ impl ReplicaSet {
         for turn in 1..=times {
             let to = format!("mongo-{}", turn % 3);
             self.run(&format!("promote mongo --to {to}"));
-            assert_eq!(self.eval(&to, "print(db.isMaster().ismaster)").trim(), "true");
+            assert_eq!(
+                self.eval(&to, "print(db.isMaster().ismaster)").trim(),
+                "true"
+            );
         }
         self.assert_has_every_write("mongo-0");
         let pause = self.longest_pause();
-        assert!(pause < 5000, "no write for {pause} ms: an election has stalled");
+        assert!(
+            pause < 5000,
+            "no write for {pause} ms: an election has stalled"
+        );
         proves(format!(
-            "{times} switchovers end on the chosen member and lose no write; the longest pause is {pause} ms"
+            "{times} switchovers end on the chosen member and lose no write; the longest pause is \
+             {pause} ms"
         ));
     }
 }
@@ -123,7 +174,11 @@ fn numbers(text: &str) -> Vec<u64> {
 fn life_cycle(set: &ReplicaSet) {
     let namespace = &set.namespace;
     let report = set.until_healthy(3);
-    assert!(row(&report, "mongo-1")["sessions"]["value"].is_object(), "{}", short(&report));
+    assert!(
+        row(&report, "mongo-1")["sessions"]["value"].is_object(),
+        "{}",
+        short(&report)
+    );
     assert!(!namespace.screen("mongo").contains("not-a-secret"));
 
     set.run("rebuild mongo-0");
@@ -133,7 +188,11 @@ fn life_cycle(set: &ReplicaSet) {
     set.run("scale-up mongo --by 1");
     set.assert_has_every_write("mongo-3");
     set.run("scale-down mongo --by 1");
-    assert_eq!(set.eval("mongo-1", "print(rs.conf().members.length)").trim(), "3");
+    assert_eq!(
+        set.eval("mongo-1", "print(rs.conf().members.length)")
+            .trim(),
+        "3"
+    );
     set.run("undo mongo");
     set.until_healthy(4);
     set.assert_has_every_write("mongo-3");
@@ -156,7 +215,9 @@ fn twenty_switchovers_of_mongodb_never_stall() {
 #[test]
 fn the_old_shell_of_mongodb_is_enough() {
     let set = ReplicaSet::start("4.2", "old-shell");
-    assert!(restart(&set.namespace, "mongo", &["mongo"]).contains("switchover from mongo-0 to mongo-1"));
+    assert!(
+        restart(&set.namespace, "mongo", &["mongo"]).contains("switchover from mongo-0 to mongo-1")
+    );
     life_cycle(&set);
 }
 
@@ -164,7 +225,9 @@ fn the_old_shell_of_mongodb_is_enough() {
 fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
     let set = ReplicaSet::start("4.2", "settings");
     let namespace = &set.namespace;
-    namespace.kubectl(&["scale", "statefulset", "mongo", "--replicas", "5"]).ok();
+    namespace
+        .kubectl(&["scale", "statefulset", "mongo", "--replicas", "5"])
+        .ok();
     namespace.wait_for_ready_pods("mongo", 5);
     set.eval(
         "mongo-0",
@@ -174,15 +237,27 @@ fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
     let report = namespace.until("mongo", "a hidden member and an arbiter", |report| {
         row(report, "mongo-3")["shownAs"] == "hidden"
             && row(report, "mongo-4")["shownAs"] == "arbiter"
-            && rows(report).iter().filter(|row| row["safe"]["answer"] == "yes").count() == 1
+            && rows(report)
+                .iter()
+                .filter(|row| row["safe"]["answer"] == "yes")
+                .count()
+                == 1
     });
     // Of four voters, a majority of three needs all that have data.
-    assert_eq!(row(&report, "mongo-3")["safe"]["answer"], "yes", "{}", short(&report));
+    assert_eq!(
+        row(&report, "mongo-3")["safe"]["answer"],
+        "yes",
+        "{}",
+        short(&report)
+    );
     namespace.screen("mongo");
     namespace.refuses(&["promote", "mongo", "--to", "3"], &["mongo-3 is hidden"]);
 
     set.run("scale-down mongo --by 1");
-    assert!(set.run("promote mongo --to 1").contains("mongo-0 has a higher priority (5 against 1)"));
+    assert!(
+        set.run("promote mongo --to 1")
+            .contains("mongo-0 has a higher priority (5 against 1)")
+    );
     let is_back = |report: &Value| report["head"]["primaries"]["value"][0] == "mongo-0";
     namespace.until("mongo", "the preferred primary", is_back);
     proves("a higher priority takes the role back, as the plan says");

@@ -10,27 +10,39 @@ const REQUEST: &str = r#"{ printf 'CONNECT {}\r\nSUB answer 1\r\nPUB %s answer %
 
 /// Whether this number of servers is up and each of them is safe to stop.
 fn are_safe(report: &serde_json::Value, servers: usize) -> bool {
-    has_servers(report, servers) && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
+    has_servers(report, servers)
+        && rows(report)
+            .iter()
+            .all(|row| row["safe"]["answer"] == "yes")
 }
 
 /// Whether this number of servers is ready and in the JetStream meta group.
 fn has_servers(report: &serde_json::Value, servers: usize) -> bool {
     let whole = format!("{servers} of {servers} voters up, leader ");
     report["head"]["ready"] == servers
-        && report["head"]["cluster"].as_str().is_some_and(|cluster| cluster.starts_with(&whole))
+        && report["head"]["cluster"]
+            .as_str()
+            .is_some_and(|cluster| cluster.starts_with(&whole))
 }
 
 #[track_caller]
 fn request(namespace: &Namespace, subject: &str, text: &str) -> String {
-    namespace.exec("nats-0", &["sh", "-c", REQUEST, "sh", subject, text]).ok()
+    namespace
+        .exec("nats-0", &["sh", "-c", REQUEST, "sh", subject, text])
+        .ok()
 }
 
 /// Creates or updates a stream.
 #[track_caller]
 fn set(namespace: &Namespace, verb: &str, stream: &str, more: &str) {
-    let settings =
-        format!(r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","retention":"limits",{more}}}"#);
-    let set = request(namespace, &format!("$JS.API.STREAM.{verb}.{stream}"), &settings);
+    let settings = format!(
+        r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","retention":"limits",{more}}}"#
+    );
+    let set = request(
+        namespace,
+        &format!("$JS.API.STREAM.{verb}.{stream}"),
+        &settings,
+    );
     assert!(set.contains(r#""leader":"#), "{set}");
 }
 
@@ -45,7 +57,11 @@ fn write(namespace: &Namespace, stream: &str) {
 /// Proves that a stream has all messages.
 #[track_caller]
 fn assert_data_complete(namespace: &Namespace, stream: &str) {
-    let last = request(namespace, &format!("$JS.API.STREAM.MSG.GET.{stream}"), r#"{"seq":3}"#);
+    let last = request(
+        namespace,
+        &format!("$JS.API.STREAM.MSG.GET.{stream}"),
+        r#"{"seq":3}"#,
+    );
     assert!(last.contains(r#""data":"a2VwdA==""#), "{last}"); // "kept"
 }
 
@@ -53,15 +69,24 @@ fn assert_data_complete(namespace: &Namespace, stream: &str) {
 fn nats_servers_are_migrated_removed_and_added_again() {
     let four = workload("nats")
         .replace("replicas: 3", "replicas: 4")
-        .replace("nats-2.nats:6222", "nats-2.nats:6222, nats://nats-3.nats:6222")
-        .replace("server_name: $POD", "server_name: $POD, server_tags: [$POD]");
+        .replace(
+            "nats-2.nats:6222",
+            "nats-2.nats:6222, nats://nats-3.nats:6222",
+        )
+        .replace(
+            "server_name: $POD",
+            "server_name: $POD, server_tags: [$POD]",
+        );
     let namespace = Namespace::new("nats");
     namespace.start(&four, "nats", 4);
-    let report = namespace.until("nats", "servers that are safe to stop", |report| are_safe(report, 4));
+    let report = namespace.until("nats", "servers that are safe to stop", |report| {
+        are_safe(report, 4)
+    });
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     a_server_is_migrated(&namespace);
     a_server_is_drained_and_removed(&namespace);
-    request(&namespace, "$JS.API.STREAM.DELETE.CART", ""); // the server with its only replica is not safe to stop
+    // the server with its only replica is not safe to stop
+    request(&namespace, "$JS.API.STREAM.DELETE.CART", "");
     loses_its_majority(&namespace, "nats", "nats-server");
     assert_data_complete(&namespace, "ORDERS");
     the_removed_server_rejoins(&namespace);
@@ -73,46 +98,99 @@ fn a_server_is_migrated(namespace: &Namespace) {
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
     let done = migrate_member(namespace, "nats-1", &[]);
-    namespace.until("nats", "servers that are safe to stop", |report| are_safe(report, 4));
+    namespace.until("nats", "servers that are safe to stop", |report| {
+        are_safe(report, 4)
+    });
     assert_data_complete(namespace, "ORDERS");
-    proves(format!("a server is migrated with its stream replicas: {done}"));
+    proves(format!(
+        "a server is migrated with its stream replicas: {done}"
+    ));
 }
 
 fn a_server_is_drained_and_removed(namespace: &Namespace) {
     // The tag places the stream; without it the stream can move later.
-    set(namespace, "CREATE", "CART", r#""num_replicas":1,"placement":{"tags":["nats-3"]}"#);
+    set(
+        namespace,
+        "CREATE",
+        "CART",
+        r#""num_replicas":1,"placement":{"tags":["nats-3"]}"#,
+    );
     set(namespace, "UPDATE", "CART", r#""num_replicas":1"#);
     write(namespace, "CART");
     let report = namespace.report("nats", &[]);
-    assert_eq!(row(&report, "nats-3")["safe"]["answer"], "no", "{}", short(&report));
+    assert_eq!(
+        row(&report, "nats-3")["safe"]["answer"],
+        "no",
+        "{}",
+        short(&report)
+    );
     namespace.screen("nats");
     proves("a server with the only replica of a stream is not safe to stop; no server is promoted");
 
     // A move of a stream was seen to never finish (2.10.27); the step would wait for a day.
-    namespace.changes(&["scale-down", "nats", "--replicas", "3", "--yes", "--timeout", "2m"]);
+    namespace.changes(&[
+        "scale-down",
+        "nats",
+        "--replicas",
+        "3",
+        "--yes",
+        "--timeout",
+        "2m",
+    ]);
     assert_data_complete(namespace, "ORDERS");
     assert_data_complete(namespace, "CART");
     let orders = request(namespace, "$JS.API.STREAM.INFO.ORDERS", "");
     assert_eq!(orders.matches(r#""current":true"#).count(), 2, "{orders}");
-    namespace.until("nats", "three servers in the meta group", |report| has_servers(report, 3));
+    namespace.until("nats", "three servers in the meta group", |report| {
+        has_servers(report, 3)
+    });
     proves(
-        "4 -> 3: its streams moved to the other servers with all messages and replicas, and the meta group no longer lists it",
+        "4 -> 3: its streams moved to the other servers with all messages and replicas, and the \
+         meta group no longer lists it",
     );
 
     let again = ["scale-down", "nats", "--by", "1", "--allow", "redundancy"];
-    namespace.refuses(&again, &["2 servers would remain", "streams with more replicas: ORDERS"]);
-    proves("a second server is not removed, because a stream has as many replicas as there are servers");
+    namespace.refuses(
+        &again,
+        &[
+            "2 servers would remain",
+            "streams with more replicas: ORDERS",
+        ],
+    );
+    proves(
+        "a second server is not removed, because a stream has as many replicas as there are \
+         servers",
+    );
 }
 
 fn the_removed_server_rejoins(namespace: &Namespace) {
-    namespace.kubectl(&["scale", "statefulset", "nats", "--replicas", "4"]).ok();
+    namespace
+        .kubectl(&["scale", "statefulset", "nats", "--replicas", "4"])
+        .ok();
     let report = namespace.until_found("nats", "pod-without-member");
-    assert_eq!(row(&report, "nats-3")["shownAs"], "not listed", "{}", short(&report));
-    let why = finding(&report, "pod-without-member")["why"].as_str().unwrap_or_default();
-    assert!(why.contains("only when a server that has restarted since then is the meta leader"), "{why}");
+    assert_eq!(
+        row(&report, "nats-3")["shownAs"],
+        "not listed",
+        "{}",
+        short(&report)
+    );
+    let why = finding(&report, "pod-without-member")["why"]
+        .as_str()
+        .unwrap_or_default();
+    assert!(
+        why.contains("only when a server that has restarted since then is the meta leader"),
+        "{why}"
+    );
     namespace.screen("nats");
-    namespace.kubectl(&["rollout", "restart", "statefulset", "nats"]).ok();
-    namespace.until("nats", "four servers in the meta group", |report| has_servers(report, 4));
+    namespace
+        .kubectl(&["rollout", "restart", "statefulset", "nats"])
+        .ok();
+    namespace.until("nats", "four servers in the meta group", |report| {
+        has_servers(report, 4)
+    });
     assert_data_complete(namespace, "ORDERS");
-    proves("the removed server rejoins with its old volume after the others have restarted, as the finding says");
+    proves(
+        "the removed server rejoins with its old volume after the others have restarted, as the \
+         finding says",
+    );
 }

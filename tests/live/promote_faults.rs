@@ -1,4 +1,5 @@
-//! Each changing request of a switchover or failover, and each command in a container, fails in several ways on a real cluster.
+//! Each changing request of a switchover or failover, and each command in a container, fails in
+//! several ways on a real cluster.
 
 use std::time::Instant;
 
@@ -6,8 +7,8 @@ use crate::failover::{freeze, numbers, thaw};
 use crate::postgres::start;
 use crate::promote::{assert_nothing_lost, wait_for_primary, watch};
 use crate::support::{
-    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, cases, eventually,
-    find_split_brain, print_screen, proves, row, truncate,
+    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, cases,
+    eventually, find_split_brain, print_screen, proves, row, truncate,
 };
 
 /// Number of cases, unless `KUBECTL_STATEFUL_CASES` is set: each takes one or two switchovers.
@@ -27,11 +28,20 @@ enum Kind {
 }
 
 impl FaultyClient<'_> {
-    /// Promotes a member, and returns the stopped processes of the primary. On a busy machine a member may be not ready for a moment, or have
-    /// less data than another one, so the promotion is refused: it is then repeated, unless the injected fault caused the refusal.
-    fn promote(&self, from: &str, kind: Kind, fault: Option<(u32, Fault)>) -> (CommandResult, Vec<String>) {
-        let how: &[&str] =
-            if kind == Kind::Failover { &["--failover", "--accept-loss", "any", "--allow", "data-loss"] } else { &[] };
+    /// Promotes a member, and returns the stopped processes of the primary. On a busy machine a
+    /// member may be not ready for a moment, or have less data than another one, so the promotion
+    /// is refused: it is then repeated, unless the injected fault caused the refusal.
+    fn promote(
+        &self,
+        from: &str,
+        kind: Kind,
+        fault: Option<(u32, Fault)>,
+    ) -> (CommandResult, Vec<String>) {
+        let how: &[&str] = if kind == Kind::Failover {
+            &["--failover", "--accept-loss", "any", "--allow", "data-loss"]
+        } else {
+            &[]
+        };
         let words = [&["promote", "db", "--to", other(from), "--yes"], how].concat();
         eventually("a promotion that begins", || {
             let hung = match kind {
@@ -50,8 +60,13 @@ impl FaultyClient<'_> {
 
     /// Finds the member that accepts writes.
     fn primary(&self) -> String {
-        let asked = ["db-0", "db-1", "db-2"].map(|pod| (pod, self.namespace.sql(pod, "SELECT pg_is_in_recovery()")));
-        let found: Vec<&str> = asked.iter().filter(|(_, output)| output.trim() == "f").map(|(pod, _)| *pod).collect();
+        let asked = ["db-0", "db-1", "db-2"]
+            .map(|pod| (pod, self.namespace.sql(pod, "SELECT pg_is_in_recovery()")));
+        let found: Vec<&str> = asked
+            .iter()
+            .filter(|(_, output)| output.trim() == "f")
+            .map(|(pod, _)| *pod)
+            .collect();
         assert_eq!(found.len(), 1, "one primary: {asked:?}");
         found[0].to_owned()
     }
@@ -64,7 +79,10 @@ fn other(from: &str) -> &'static str {
 
 /// Injects a fault, then resumes or undoes the run; returns whether the fault happened.
 fn case(client: &FaultyClient<'_>, from: &str, kind: Kind, (at, fault, back): Case) -> bool {
-    let case = format!("{fault:?} at {at}, {}", if back { "undone" } else { "resumed" });
+    let case = format!(
+        "{fault:?} at {at}, {}",
+        if back { "undone" } else { "resumed" }
+    );
     print_screen(&case);
     let (first, hung) = client.promote(from, kind, Some((at, fault)));
     let happened = client.proxy.has_happened();
@@ -102,10 +120,14 @@ fn a_switchover_survives_faults_at_every_request_and_command() {
     let (seen, acknowledged) = (loops.seen(), loops.acknowledged());
     assert_eq!(find_split_brain(&seen), None);
     assert_nothing_lost(&namespace, &primary, &acknowledged);
-    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
+    assert!(
+        happened * 2 >= result,
+        "only {happened} of {result} faults happened"
+    );
     proves(format!(
-        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed and undone in \
-         turn; {} acknowledged writes exist, {} test writes found one primary at a time, in {:.0?}",
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} \
+         requests and commands, resumed and undone in turn; {} acknowledged writes exist, {} test \
+         writes found one primary at a time, in {:.0?}",
         FAULTS.len(),
         acknowledged.len(),
         seen.lines().count(),
@@ -117,7 +139,8 @@ fn a_switchover_survives_faults_at_every_request_and_command() {
 fn a_failover_survives_faults_at_every_request_and_command() {
     let namespace = Namespace::new("failover-sweep");
     let report = start(&namespace);
-    let nodes = ["db-0", "db-1"].map(|pod| Node::new(row(&report, pod)["node"].as_str().expect("node")));
+    let nodes =
+        ["db-0", "db-1"].map(|pod| Node::new(row(&report, pod)["node"].as_str().expect("node")));
     let upstream = KubectlProxy::open();
     let client = FaultyClient::new(&namespace, &upstream);
     let loops = watch(&namespace, PAUSE);
@@ -145,12 +168,21 @@ fn a_failover_survives_faults_at_every_request_and_command() {
     loops.end();
     let (seen, acknowledged) = (loops.seen(), loops.acknowledged());
     assert_eq!(find_split_brain(&seen), None);
-    let lost = acknowledged.difference(&numbers(&namespace, &primary)).count();
-    assert!(lost <= 3 * (result + 1), "standbys were streaming: {lost} writes are lost");
-    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
+    let lost = acknowledged
+        .difference(&numbers(&namespace, &primary))
+        .count();
+    assert!(
+        lost <= 3 * (result + 1),
+        "standbys were streaming: {lost} writes are lost"
+    );
+    assert!(
+        happened * 2 >= result,
+        "only {happened} of {result} faults happened"
+    );
     proves(format!(
-        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands of a failover, \
-         resumed or undone; {lost} of {} acknowledged writes are lost, {} test writes found one primary at a time, in {:.0?}",
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} \
+         requests and commands of a failover, resumed or undone; {lost} of {} acknowledged writes \
+         are lost, {} test writes found one primary at a time, in {:.0?}",
         FAULTS.len(),
         acknowledged.len(),
         seen.lines().count(),

@@ -8,8 +8,9 @@ const PROMOTE: &str = include_str!("../../src/engines/postgres/promotion/promote
 /// Number of promotions. Without the workaround in the statement, one in five takes 5 s.
 const TRIES: usize = 16;
 
-/// Promotes a standby repeatedly, on two servers in one pod, right after its WAL receiver has ended and before the next one has
-/// started. Prints the milliseconds of each. $0 is the statement, $1 the number of promotions.
+/// Promotes a standby repeatedly, on two servers in one pod, right after its WAL receiver has ended
+/// and before the next one has started. Prints the milliseconds of each. $0 is the statement, $1
+/// the number of promotions.
 const PROMOTE_REPEATEDLY: &str = r#"
     set -eu
     cd "$(mktemp -d)"
@@ -30,34 +31,69 @@ const PROMOTE_REPEATEDLY: &str = r#"
     done
     pg_ctl -D first -m immediate stop >/dev/null"#;
 
-pub(crate) fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately(namespace: &Namespace) {
+pub(crate) fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately(
+    namespace: &Namespace,
+) {
     let (statement, tries) = (PROMOTE.replace("{seconds}", "20"), TRIES.to_string());
-    let user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"];
-    let argv = [&user[..], &["bash", "-c", PROMOTE_REPEATEDLY, &statement, &tries]].concat();
+    let user = [
+        "setpriv",
+        "--reuid=postgres",
+        "--regid=postgres",
+        "--init-groups",
+    ];
+    let argv = [
+        &user[..],
+        &["bash", "-c", PROMOTE_REPEATEDLY, &statement, &tries],
+    ]
+    .concat();
     let output = namespace.exec("db-2", &argv).ok();
-    let times: Vec<u32> = output.lines().map(|line| line.parse().expect("milliseconds")).collect();
+    let times: Vec<u32> = output
+        .lines()
+        .map(|line| line.parse().expect("milliseconds"))
+        .collect();
     let longest = times.iter().max().expect("a time");
     assert!(times.len() == TRIES && *longest < 3000, "{times:?} ms");
-    proves(format!("{TRIES} promotions right after the receiver ended took at most {longest} ms"));
+    proves(format!(
+        "{TRIES} promotions right after the receiver ended took at most {longest} ms"
+    ));
 }
 
-pub(crate) fn undo_discards_a_promotion_that_was_requested_but_has_not_happened(namespace: &Namespace) {
+pub(crate) fn undo_discards_a_promotion_that_was_requested_but_has_not_happened(
+    namespace: &Namespace,
+) {
     let on_candidate = |script: &str| namespace.exec("db-1", &["sh", "-c", script]);
     // A standby is not promoted before its restore_command returns.
     on_candidate("touch /tmp/slow").ok();
     // It becomes slow only after the plan has tested it.
     let slow = "while [ -e /tmp/slow ] && [ %f != FFFFFFFF.history ]; do sleep 1; done; false";
-    namespace.sql("db-1", &format!("ALTER SYSTEM SET restore_command = '{slow}'"));
+    namespace.sql(
+        "db-1",
+        &format!("ALTER SYSTEM SET restore_command = '{slow}'"),
+    );
     namespace.sql("db-1", "SELECT pg_reload_conf()");
-    let running =
-        Running::begin_until(namespace, &["promote", "db", "--to", "1", "--yes"], "5/10 shut down PostgreSQL on db-0");
+    let running = Running::begin_until(
+        namespace,
+        &["promote", "db", "--to", "1", "--yes"],
+        "5/10 shut down PostgreSQL on db-0",
+    );
     eventually("a requested promotion", || {
-        let sessions = namespace.sql("db-1", "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'");
-        if sessions.trim() == "1" { Ok(()) } else { Err(sessions) }
+        let sessions = namespace.sql(
+            "db-1",
+            "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'",
+        );
+        if sessions.trim() == "1" {
+            Ok(())
+        } else {
+            Err(sessions)
+        }
     });
     running.signal("-KILL");
     running.end();
-    print_screen(&namespace.changes(&["undo", "db", "--take-over", "--yes"]).combined());
+    print_screen(
+        &namespace
+            .changes(&["undo", "db", "--take-over", "--yes"])
+            .combined(),
+    );
     on_candidate("rm -f /tmp/slow").ok();
     wait_for_primary(namespace, "db-0");
     proves("after undo, db-0 is the only primary, and db-1 streams from it");

@@ -1,21 +1,33 @@
-//! RabbitMQ: nodes are migrated, drained, removed and added again, in maintenance mode, unresponsive and down.
+//! RabbitMQ: nodes are migrated, drained, removed and added again, in maintenance mode,
+//! unresponsive and down.
 
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload};
+use crate::support::{
+    BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload,
+};
 
 /// The first query in each pod starts an Erlang VM, and the machine is busy.
 const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
-const DOWN: [&str; 6] = ["scale-down", "mq", "--replicas", "2", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+const DOWN: [&str; 6] = [
+    "scale-down",
+    "mq",
+    "--replicas",
+    "2",
+    LONG_PROBE_TIMEOUT[0],
+    LONG_PROBE_TIMEOUT[1],
+];
 
 fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
         && report["head"]["cluster"] == "3 of 3 nodes running"
-        && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
+        && rows(report)
+            .iter()
+            .all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
 }
 
 fn in_pod(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
@@ -28,7 +40,12 @@ fn start() -> Namespace {
     namespace.start(&workload("rabbitmq"), "mq", 3);
     // Right after the start, a probe may time out.
     let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes in one cluster", settled);
+    namespace.until_with(
+        "mq",
+        &LONG_PROBE_TIMEOUT,
+        "three nodes in one cluster",
+        settled,
+    );
     for (name, kind) in [("orders", "quorum"), ("log", "stream")] {
         in_pod(&namespace, "mq-0", &["queue", "declare", name, kind]);
         put(&namespace, "mq-0", name, 0..100);
@@ -39,25 +56,42 @@ fn start() -> Namespace {
 /// Publishes messages and waits for their confirmation.
 fn put(namespace: &Namespace, pod: &str, queue: &str, numbers: std::ops::Range<u32>) {
     let numbers: Vec<String> = numbers.map(|number| number.to_string()).collect();
-    let words: Vec<&str> = ["queue", "put", queue].into_iter().chain(numbers.iter().map(String::as_str)).collect();
+    let words: Vec<&str> = ["queue", "put", queue]
+        .into_iter()
+        .chain(numbers.iter().map(String::as_str))
+        .collect();
     in_pod(namespace, pod, &words);
 }
 
-/// Proves that a node has every confirmed message once. Messages that were requeued can be in any order.
+/// Proves that a node has every confirmed message once. Messages that were requeued can be in any
+/// order.
 #[track_caller]
 fn has(namespace: &Namespace, pod: &str, numbers: std::ops::Range<u32>) {
     let there = in_pod(namespace, pod, &["queue", "read", "orders"]);
-    let mut there: Vec<u32> = there.lines().map(|line| line.parse().expect("a number")).collect();
+    let mut there: Vec<u32> = there
+        .lines()
+        .map(|line| line.parse().expect("a number"))
+        .collect();
     there.sort_unstable();
     assert_eq!(there, numbers.collect::<Vec<_>>());
 }
 
 /// Names the nodes with an online replica of a queue.
 fn online(namespace: &Namespace, queue: &str) -> String {
-    let list = ["rabbitmqctl", "-q", "list_queues", "name", "online", "--no-table-headers"];
+    let list = [
+        "rabbitmqctl",
+        "-q",
+        "list_queues",
+        "name",
+        "online",
+        "--no-table-headers",
+    ];
     let list = in_pod(namespace, "mq-0", &list);
     let mut nodes: Vec<&str> = ["mq-0", "mq-1", "mq-2"].into();
-    let line = list.lines().find(|line| line.starts_with(queue)).unwrap_or_else(|| panic!("no {queue} in {list}"));
+    let line = list
+        .lines()
+        .find(|line| line.starts_with(queue))
+        .unwrap_or_else(|| panic!("no {queue} in {list}"));
     nodes.retain(|node| line.contains(node));
     nodes.join(" ")
 }
@@ -65,19 +99,36 @@ fn online(namespace: &Namespace, queue: &str) -> String {
 /// Migrates a node while clients publish.
 fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
     in_pod(namespace, "mq-0", &["queue", "declare", "moved", "quorum"]);
-    let clients = BackgroundLoops { namespace, pod: "mq-0", container: "rabbitmq" };
+    let clients = BackgroundLoops {
+        namespace,
+        pod: "mq-0",
+        container: "rabbitmq",
+    };
     clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 3");
     let done = migrate_member(namespace, "mq-2", &LONG_PROBE_TIMEOUT);
-    assert!(restart(namespace, "mq", &[&["mq-2"][..], &LONG_PROBE_TIMEOUT].concat()).contains("maintenance mode"));
+    assert!(
+        restart(
+            namespace,
+            "mq",
+            &[&["mq-2"][..], &LONG_PROBE_TIMEOUT].concat()
+        )
+        .contains("maintenance mode")
+    );
     clients.until_written(3);
     clients.end();
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     let there = in_pod(namespace, "mq-2", &["queue", "read", "moved"]);
     let acknowledged = clients.acknowledged();
-    let lost: Vec<_> = acknowledged.iter().filter(|one| there.lines().all(|line| line != one.to_string())).collect();
+    let lost: Vec<_> = acknowledged
+        .iter()
+        .filter(|one| there.lines().all(|line| line != one.to_string()))
+        .collect();
     assert!(lost.is_empty(), "{lost:?} of {acknowledged:?}");
     in_pod(namespace, "mq-0", &["rabbitmqctl", "delete_queue", "moved"]);
-    proves(format!("mq-2 was migrated: all {} confirmed messages exist; {done}", acknowledged.len()));
+    proves(format!(
+        "mq-2 was migrated: all {} confirmed messages exist; {done}",
+        acknowledged.len()
+    ));
 }
 
 #[test]
@@ -91,7 +142,14 @@ pub(crate) fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
 }
 
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
-    let promote = ["promote", "mq", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+    let promote = [
+        "promote",
+        "mq",
+        "--to",
+        "1",
+        LONG_PROBE_TIMEOUT[0],
+        LONG_PROBE_TIMEOUT[1],
+    ];
     namespace.refuses(&promote, &["has no primary", "none is needed"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
     // The table of the delayed message plugin, which is no part of RabbitMQ.
@@ -100,45 +158,82 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     in_pod(namespace, "mq-2", &["rabbitmqctl", "eval", delay]);
     namespace.refuses(
         &DOWN,
-        &["(delayed messages) and lone would be lost", "log and orders would have fewer than 3 replicas"],
+        &[
+            "(delayed messages) and lone would be lost",
+            "log and orders would have fewer than 3 replicas",
+        ],
     );
-    in_pod(namespace, "mq-2", &["rabbitmqctl", "eval", "delayed ! stop."]);
+    in_pod(
+        namespace,
+        "mq-2",
+        &["rabbitmqctl", "eval", "delayed ! stop."],
+    );
     in_pod(namespace, "mq-0", &["rabbitmqctl", "delete_queue", "lone"]);
-    proves("a node with the only replica of a queue is not removed, nor one of three replicas without --allow");
+    proves(
+        "a node with the only replica of a queue is not removed, nor one of three replicas without \
+         --allow",
+    );
 
     let allowed = [&DOWN[..], &["--allow", "redundancy", "--yes"]].concat();
     let change = eventually("a change that is not refused", || {
         let mut change = Running::begin(namespace, &allowed);
-        if change.prints("(rabbitmq-upgrade drain): done") { Ok(change) } else { Err("refused".to_owned()) }
+        if change.prints("(rabbitmq-upgrade drain): done") {
+            Ok(change)
+        } else {
+            Err("refused".to_owned())
+        }
     });
     change.signal("-INT");
     let _ = change.end();
     namespace.changes(&["undo", "mq", "--yes"]);
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
-    assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1 mq-2"; 2]);
+    assert_eq!(
+        [online(namespace, "orders"), online(namespace, "log")],
+        ["mq-0 mq-1 mq-2"; 2]
+    );
     proves("an interrupted scale-down can be undone: every queue has its three replicas");
 
     namespace.changes(&allowed);
-    assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1"; 2]);
+    assert_eq!(
+        [online(namespace, "orders"), online(namespace, "log")],
+        ["mq-0 mq-1"; 2]
+    );
     has(namespace, "mq-1", 0..100);
     put(namespace, "mq-1", "orders", 100..200);
-    let status = in_pod(namespace, "mq-0", &["rabbitmqctl", "-q", "cluster_status", "--formatter", "json"]);
+    let status = in_pod(
+        namespace,
+        "mq-0",
+        &["rabbitmqctl", "-q", "cluster_status", "--formatter", "json"],
+    );
     assert!(!status.contains("mq-2.mq"), "{status}");
     proves("3 -> 2: the cluster no longer lists mq-2, and every message exists");
 
     namespace.changes(&["undo", "mq", "--yes"]);
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
-    assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1 mq-2"; 2]);
+    assert_eq!(
+        [online(namespace, "orders"), online(namespace, "log")],
+        ["mq-0 mq-1 mq-2"; 2]
+    );
     has(namespace, "mq-2", 0..200);
     proves("2 -> 3: mq-2 joins again with its old volume, and has its queue replicas");
 }
 
 fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "drain"]);
-    let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "mq-1 in maintenance mode", |report| {
-        row(report, "mq-1")["shownAs"] == "maintenance mode" && row(report, "mq-2")["safe"]["answer"] == "no"
-    });
-    assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
+    let report = namespace.until_with(
+        "mq",
+        &LONG_PROBE_TIMEOUT,
+        "mq-1 in maintenance mode",
+        |report| {
+            row(report, "mq-1")["shownAs"] == "maintenance mode"
+                && row(report, "mq-2")["safe"]["answer"] == "no"
+        },
+    );
+    assert!(
+        codes(&report).contains(&"member-not-serving"),
+        "{}",
+        short(&report)
+    );
     namespace.refuses(&DOWN, &["rabbit@mq-1.mq in maintenance mode"]);
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "revive"]);
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
@@ -148,10 +243,22 @@ fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
 fn a_node_does_not_respond(namespace: &Namespace) {
     let frozen = freeze(namespace, "mq-1", |name, _| name.starts_with("beam"));
     // An unresponsive node delays the probes of the others.
-    let report = namespace.until_with("mq", &["--probe-timeout", "25s"], "an unresponsive node", |report| {
-        row(report, "mq-1")["role"]["unknown"].is_string() && row(report, "mq-0")["role"]["value"] == "peer"
-    });
-    assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
+    let report = namespace.until_with(
+        "mq",
+        &["--probe-timeout", "25s"],
+        "an unresponsive node",
+        |report| {
+            row(report, "mq-1")["role"]["unknown"].is_string()
+                && row(report, "mq-0")["role"]["value"] == "peer"
+        },
+    );
+    assert!(
+        rows(&report)
+            .iter()
+            .all(|row| row["safe"]["answer"] != "yes"),
+        "{}",
+        short(&report)
+    );
     thaw(&frozen);
     // After a minute without response, a node stays partitioned until it restarts.
     for order in ["stop_app", "start_app"] {
@@ -170,31 +277,70 @@ fn nodes_are_down(namespace: &Namespace) {
                 // A queue accepts no writes until it has elected a new leader.
                 && codes(report).contains(&"data-unserved") == (running == 1)
         });
-        assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
+        assert!(
+            rows(&report)
+                .iter()
+                .all(|row| row["safe"]["answer"] != "yes"),
+            "{}",
+            short(&report)
+        );
         let safe = row(&report, "mq-0")["safe"].to_string();
-        assert!(safe.contains(" log ") && safe.contains("orders would lose quorum"), "{}", short(&report));
+        assert!(
+            safe.contains(" log ") && safe.contains("orders would lose quorum"),
+            "{}",
+            short(&report)
+        );
         namespace.screen("mq");
         if running == 2 {
             put(namespace, "mq-0", "orders", 200..300);
         }
         namespace.refuses(&DOWN, &["role of mq-2 unknown"]);
     }
-    proves("queues are available with one node down, but not with two: no pod is safe to stop in either case");
+    proves(
+        "queues are available with one node down, but not with two: no pod is safe to stop in \
+         either case",
+    );
 
     in_pod(namespace, "mq-1", &["rabbitmqctl", "start_app"]);
-    let gone = [&DOWN[..], &["--allow", "redundancy", "--allow", "unknown-role", "--yes"]].concat();
+    let gone = [
+        &DOWN[..],
+        &["--allow", "redundancy", "--allow", "unknown-role", "--yes"],
+    ]
+    .concat();
     let done = namespace.changes(&gone);
-    assert!(done.combined().contains("stateful scale-up mq --by 1"), "{done:?}");
+    assert!(
+        done.combined().contains("stateful scale-up mq --by 1"),
+        "{done:?}"
+    );
     has(namespace, "mq-1", 0..300);
-    namespace.kubectl(&["scale", "statefulset/mq", "--replicas", "3"]).ok();
-    let is_4_0 = namespace.kubectl(&["logs", "mq-0"]).ok().contains("RabbitMQ 4.0.");
+    namespace
+        .kubectl(&["scale", "statefulset/mq", "--replicas", "3"])
+        .ok();
+    let is_4_0 = namespace
+        .kubectl(&["logs", "mq-0"])
+        .ok()
+        .contains("RabbitMQ 4.0.");
     // 4.0 does not start; 4.3 joins as a new node.
-    let outcome = if is_4_0 { "inconsistent_cluster" } else { "Server startup complete" };
+    let outcome = if is_4_0 {
+        "inconsistent_cluster"
+    } else {
+        "Server startup complete"
+    };
     eventually("a node that has read its old volume", || {
         let log = namespace.kubectl(&["logs", "mq-2"]).combined();
-        if log.contains(outcome) { Ok(()) } else { Err(log) }
+        if log.contains(outcome) {
+            Ok(())
+        } else {
+            Err(log)
+        }
     });
-    assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1"; 2]);
+    assert_eq!(
+        [online(namespace, "orders"), online(namespace, "log")],
+        ["mq-0 mq-1"; 2]
+    );
     has(namespace, "mq-1", 0..300);
-    proves("a node that is down is removed from the cluster, and cannot use its old data, as the plan says");
+    proves(
+        "a node that is down is removed from the cluster, and cannot use its old data, as the plan \
+         says",
+    );
 }

@@ -1,4 +1,5 @@
-//! `migrate` of members with network volumes: a driver detaches them from one node and attaches them to another. Needs the storage class `network`.
+//! `migrate` of members with network volumes: a driver detaches them from one node and attaches
+//! them to another. Needs the storage class `network`.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +9,31 @@ use crate::migrate::node_of;
 use crate::permissions::CHANGE;
 use crate::postgres::{start_from, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
-use crate::support::{Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload};
+use crate::support::{
+    Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload,
+};
 
 /// Starts the PostgreSQL workload on network volumes.
 pub(crate) fn start(namespace: &Namespace) -> Value {
     let local = "storageClassName: local-path";
     let manifest = workload("postgres");
     assert!(manifest.contains(local), "{manifest}");
-    start_from(namespace, &manifest.replace(local, "storageClassName: network"))
+    start_from(
+        namespace,
+        &manifest.replace(local, "storageClassName: network"),
+    )
 }
 
 /// Names the nodes that a volume is attached to.
 pub(crate) fn attached(volume: &str) -> BTreeSet<String> {
-    let each = "jsonpath={range .items[*]}{.spec.source.persistentVolumeName} {.spec.nodeName}{'\\n'}{end}";
+    let each = "jsonpath={range .items[*]}{.spec.source.persistentVolumeName} \
+                {.spec.nodeName}{'\\n'}{end}";
     let all = run("kubectl", &["get", "volumeattachments", "-o", each]).ok();
     let words = all.lines().map(|line| line.split(' ').collect::<Vec<_>>());
-    words.filter(|words| words.first() == Some(&volume)).filter_map(|words| Some((*words.get(1)?).to_owned())).collect()
+    words
+        .filter(|words| words.first() == Some(&volume))
+        .filter_map(|words| Some((*words.get(1)?).to_owned()))
+        .collect()
 }
 
 fn uncordon(nodes: &[Node]) {
@@ -49,33 +59,56 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
     let volume = namespace.volume_of("data-db-2");
-    assert_eq!(attached(&volume), BTreeSet::from([source.name.clone()]), "attached to the node of its pod");
+    assert_eq!(
+        attached(&volume),
+        BTreeSet::from([source.name.clone()]),
+        "attached to the node of its pod"
+    );
     let other = node_of(&report, "db-1");
     for (arguments, expected) in [
-        (&["migrate", "db-2", "--to", source.name.as_str()][..], &["is already on"][..]),
-        (&["migrate", "db-2", "--to", other.as_str()], &["could also run db-2", "--allow placement"]),
-        (&["migrate", "db-2", "--strategy", "copy"], &["is not pinned to a node"]),
+        (
+            &["migrate", "db-2", "--to", source.name.as_str()][..],
+            &["is already on"][..],
+        ),
+        (
+            &["migrate", "db-2", "--to", other.as_str()],
+            &["could also run db-2", "--allow placement"],
+        ),
+        (
+            &["migrate", "db-2", "--strategy", "copy"],
+            &["is not pinned to a node"],
+        ),
     ] {
         namespace.refuses(arguments, expected);
     }
     proves("options that make no sense for network volumes are refused");
 
-    let others =
-        |namespace: &Namespace| ["db-0", "db-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
+    let others = |namespace: &Namespace| {
+        ["db-0", "db-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"))
+    };
     let before = others(namespace);
     let writer = Writer::begin(namespace, "db-1");
     let done = namespace.changes(&["migrate", "db-2", "--yes"]);
     print_screen(&done.combined());
-    let expected = format!("migrate db-2 off {} done; db-2 was down for at most", source.name);
+    let expected = format!(
+        "migrate db-2 off {} done; db-2 was down for at most",
+        source.name
+    );
     assert!(done.stdout.contains(&expected), "{done:?}");
     writer.until_more();
     let acknowledged = writer.end();
     let report = namespace.until("db", "db-2 streams on its new node", |report| {
-        report["head"]["ready"] == 3 && node_of(report, "db-2") != source.name && streams(row(report, "db-2"))
+        report["head"]["ready"] == 3
+            && node_of(report, "db-2") != source.name
+            && streams(row(report, "db-2"))
     });
     assert_nothing_lost(namespace, "db-0", &acknowledged);
     assert_eq!(namespace.volume_of("data-db-2"), volume, "the same volume");
-    assert_eq!(attached(&volume), BTreeSet::from([node_of(&report, "db-2")]), "attached to the new node only");
+    assert_eq!(
+        attached(&volume),
+        BTreeSet::from([node_of(&report, "db-2")]),
+        "attached to the new node only"
+    );
     assert_eq!(others(namespace), before, "no other pod was replaced");
     proves(format!(
         "db-2 was migrated with its volume, {} acknowledged writes exist: {}",
@@ -100,9 +133,16 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
     eventually("a primary off its node", || {
         let result = namespace.stateful(&["migrate", "db-0", "--yes"]);
         shown += &result.stderr;
-        if result.code == 0 { Ok(()) } else { Err(result.combined()) }
+        if result.code == 0 {
+            Ok(())
+        } else {
+            Err(result.combined())
+        }
     });
-    assert!(shown.contains("db-0 is the primary. Two plans follow: switchover to "), "{shown}");
+    assert!(
+        shown.contains("db-0 is the primary. Two plans follow: switchover to "),
+        "{shown}"
+    );
     assert!(shown.contains(", then migrate db-0 off"), "{shown}");
     let report = namespace.until("db", "all replicas stream", |report| {
         report["head"]["ready"] == 3 && rows(report).iter().filter(|row| streams(row)).count() == 2
@@ -114,7 +154,10 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
 
 fn the_migration_after_a_switchover_is_resumed(namespace: &Namespace) {
     let report = namespace.until_ready("db", 3);
-    let primary = rows(&report).iter().find(|row| row["role"]["value"] == "primary").expect("a primary")["pod"]
+    let primary = rows(&report)
+        .iter()
+        .find(|row| row["role"]["value"] == "primary")
+        .expect("a primary")["pod"]
         .as_str()
         .expect("a name");
     let source = Node::new(&node_of(&report, primary));
@@ -125,9 +168,15 @@ fn the_migration_after_a_switchover_is_resumed(namespace: &Namespace) {
     asked.wait_for_output("run these 3 steps");
     asked.answer("n");
     let declined = asked.end();
-    assert!(declined.code == 5 && declined.combined().contains("kubectl stateful resume db"), "{declined:?}");
+    assert!(
+        declined.code == 5 && declined.combined().contains("kubectl stateful resume db"),
+        "{declined:?}"
+    );
     namespace.changes(&["resume", "db", "--yes"]);
-    assert_ne!(node_of(&namespace.until_ready("db", 3), primary), source.name);
+    assert_ne!(
+        node_of(&namespace.until_ready("db", 3), primary),
+        source.name
+    );
     proves("resume migrates the old primary after its switchover");
 }
 
@@ -135,13 +184,21 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
     let source = node_of(&wait_for_primary(namespace, "db-0"), "db-2");
     let nodes: Vec<Node> = ["node-1", "node-2", "node-3"].map(Node::new).into();
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
-    let others: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).filter(|node| *node != source).collect();
+    let others: Vec<&str> = nodes
+        .iter()
+        .map(|node| node.name.as_str())
+        .filter(|node| *node != source)
+        .collect();
     let (target, other) = (others[0].to_owned(), others[1]);
     run("kubectl", &["cordon", other]).ok();
 
     let moving = eventually("a migration that starts", || {
         let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
-        if moving.prints("/3 wait for db-2") { Ok(moving) } else { Err(moving.end().combined()) }
+        if moving.prints("/3 wait for db-2") {
+            Ok(moving)
+        } else {
+            Err(moving.end().combined())
+        }
     });
     moving.signal("-INT");
     let ended = moving.end();
@@ -151,8 +208,13 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
     }
     let report = namespace.until_ready("db", 3);
     assert_eq!(node_of(&report, "db-2"), target);
-    assert_eq!(attached(&namespace.volume_of("data-db-2")), BTreeSet::from([target.clone()]));
-    proves(format!("an interrupted migration can be resumed, to {target}, the only schedulable node"));
+    assert_eq!(
+        attached(&namespace.volume_of("data-db-2")),
+        BTreeSet::from([target.clone()])
+    );
+    proves(format!(
+        "an interrupted migration can be resumed, to {target}, the only schedulable node"
+    ));
 
     uncordon(&nodes);
     run("kubectl", &["cordon", other, &source]).ok();
@@ -161,24 +223,66 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
     proves("without a schedulable node, the migration is refused");
 }
 
-fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(namespace: &Namespace) {
+fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(
+    namespace: &Namespace,
+) {
     let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
     let user = "mover";
-    let _roles = namespace.grant(user, &[&CHANGE[..], &["status-cluster", "failover-cluster"]].concat());
+    let _roles = namespace.grant(
+        user,
+        &[&CHANGE[..], &["status-cluster", "failover-cluster"]].concat(),
+    );
     let allow_storage = |resources: &[&str]| {
-        let patch = serde_json::json!([{"op": "replace", "path": "/rules/2/resources", "value": resources}]);
+        let patch = serde_json::json!([{
+            "op": "replace",
+            "path": "/rules/2/resources",
+            "value": resources,
+        }]);
         let role = format!("{}-{user}-status-cluster", namespace.name);
-        run("kubectl", &["patch", "clusterrole", &role, "--type", "json", "-p", &patch.to_string()]).ok();
+        run(
+            "kubectl",
+            &[
+                "patch",
+                "clusterrole",
+                &role,
+                "--type",
+                "json",
+                "-p",
+                &patch.to_string(),
+            ],
+        )
+        .ok();
     };
     allow_storage(&["storageclasses"]);
-    namespace.kubectl(&["create", "role", "evictor", "--verb=create", "--resource=pods/eviction"]).ok();
-    namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--user", user]).ok();
+    namespace
+        .kubectl(&[
+            "create",
+            "role",
+            "evictor",
+            "--verb=create",
+            "--resource=pods/eviction",
+        ])
+        .ok();
+    namespace
+        .kubectl(&[
+            "create",
+            "rolebinding",
+            "evictor",
+            "--role=evictor",
+            "--user",
+            user,
+        ])
+        .ok();
     let call = |expected: &str| {
         eventually(expected, || {
             let result = namespace.stateful(&["migrate", "db-2", "--yes", "--as", user]);
-            if result.combined().contains(expected) { Ok(result) } else { Err(result.combined()) }
+            if result.combined().contains(expected) {
+                Ok(result)
+            } else {
+                Err(result.combined())
+            }
         })
     };
     let refused = call("forbidden: list volumeattachments");
@@ -188,6 +292,7 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     let done = call("migrate db-2 off");
     assert_eq!(done.code, 0, "{done:?}");
     proves(
-        "the Roles of docs/rbac.md are sufficient, and without access to VolumeAttachments the migration is refused",
+        "the Roles of docs/rbac.md are sufficient, and without access to VolumeAttachments the \
+         migration is refused",
     );
 }

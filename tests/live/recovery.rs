@@ -1,7 +1,10 @@
-//! Clusters that have lost their majority, or all their members, start again with the command that `status` prints.
+//! Clusters that have lost their majority, or all their members, start again with the command that
+//! `status` prints.
 
 use crate::failover::freeze;
-use crate::support::{Namespace, Node, Running, eventually, load_image, proves, rows, run, short, workload};
+use crate::support::{
+    Namespace, Node, Running, eventually, load_image, proves, rows, run, short, workload,
+};
 
 /// The differences between the systems. In commands, `$n` is a number.
 struct System {
@@ -21,7 +24,14 @@ struct System {
 const GALERA: System = System {
     set: "ga",
     server: "mariadbd",
-    client: &["env", "MYSQL_PWD=not-a-secret", "mysql", "-u", "root", "-BNe"],
+    client: &[
+        "env",
+        "MYSQL_PWD=not-a-secret",
+        "mysql",
+        "-u",
+        "root",
+        "-BNe",
+    ],
     setup: "CREATE DATABASE IF NOT EXISTS shop; CREATE TABLE shop.kept (n INT PRIMARY KEY)",
     write: "REPLACE INTO shop.kept VALUES ($n)",
     read: "SELECT n FROM shop.kept",
@@ -29,7 +39,12 @@ const GALERA: System = System {
 };
 
 /// Only the start script can make an empty member join.
-const GROUP: System = System { set: "gr", server: "mysqld", rebuild_flags: " --allow split-brain", ..GALERA };
+const GROUP: System = System {
+    set: "gr",
+    server: "mysqld",
+    rebuild_flags: " --allow split-brain",
+    ..GALERA
+};
 
 const MONGODB: System = System {
     set: "mongo",
@@ -69,11 +84,17 @@ impl Cluster {
         let mut namespace = Namespace::new(&format!("{}-{test}", system.set));
         namespace.probe_timeout = Some("--probe-timeout=20s");
         namespace.start(manifest, system.set, 3);
-        let mut cluster = Self { system, namespace, written: 0 };
+        let mut cluster = Self {
+            system,
+            namespace,
+            written: 0,
+        };
         cluster.until_whole();
         cluster.on_a_writer(system.setup, 0..3);
         cluster.write(0..3);
-        let nodes: std::collections::BTreeSet<_> = (0..3).map(|ordinal| cluster.node_of(ordinal).name).collect();
+        let nodes: std::collections::BTreeSet<_> = (0..3)
+            .map(|ordinal| cluster.node_of(ordinal).name)
+            .collect();
         assert_eq!(nodes.len(), 3);
         cluster
     }
@@ -83,26 +104,47 @@ impl Cluster {
     }
 
     fn node_of(&self, ordinal: u32) -> Node {
-        Node::new(&self.namespace.field(&format!("pod/{}", self.pod(ordinal)), "{.spec.nodeName}"))
+        Node::new(
+            &self
+                .namespace
+                .field(&format!("pod/{}", self.pod(ordinal)), "{.spec.nodeName}"),
+        )
     }
 
     fn try_on(&self, ordinal: u32, statement: &str) -> Result<String, String> {
-        let words = if self.system.set == "etcd" { statement.split(' ').collect() } else { vec![statement] };
-        let result = self.namespace.exec(&self.pod(ordinal), &[self.system.client, &words].concat());
-        if result.code == 0 { Ok(result.stdout) } else { Err(result.combined()) }
+        let words = if self.system.set == "etcd" {
+            statement.split(' ').collect()
+        } else {
+            vec![statement]
+        };
+        let result = self
+            .namespace
+            .exec(&self.pod(ordinal), &[self.system.client, &words].concat());
+        if result.code == 0 {
+            Ok(result.stdout)
+        } else {
+            Err(result.combined())
+        }
     }
 
     #[track_caller]
     fn on_a_writer(&self, statement: &str, ordinals: std::ops::Range<u32>) {
         eventually("a member that accepts writes", || {
-            ordinals.clone().map(|ordinal| self.try_on(ordinal, statement)).reduce(Result::or).expect("members")
+            ordinals
+                .clone()
+                .map(|ordinal| self.try_on(ordinal, statement))
+                .reduce(Result::or)
+                .expect("members")
         });
     }
 
     #[track_caller]
     fn write(&mut self, ordinals: std::ops::Range<u32>) {
         self.written += 1;
-        self.on_a_writer(&self.system.write.replace("$n", &self.written.to_string()), ordinals);
+        self.on_a_writer(
+            &self.system.write.replace("$n", &self.written.to_string()),
+            ordinals,
+        );
     }
 
     #[track_caller]
@@ -110,7 +152,11 @@ impl Cluster {
         eventually("every write", || {
             let stored = self.try_on(ordinal, self.system.read)?;
             let has = |number: u32| stored.lines().any(|line| line == number.to_string());
-            if (1..=self.written).all(has) { Ok(()) } else { Err(stored) }
+            if (1..=self.written).all(has) {
+                Ok(())
+            } else {
+                Err(stored)
+            }
         });
     }
 
@@ -118,11 +164,23 @@ impl Cluster {
     fn until_whole(&self) {
         self.namespace.wait_for_ready_pods(self.system.set, 3);
         // A Service that selects a pod by its name follows no election.
-        let is_harmless = |one: &serde_json::Value| one["severity"] != "critical" || one["code"] == "writes-to-replica";
-        let report = self.namespace.until(self.system.set, "one cluster of three", |report| {
-            rows(report).iter().filter(|row| row["safe"]["answer"] == "yes").count() >= 2
-                && report["findings"].as_array().expect("findings").iter().all(is_harmless)
-        });
+        let is_harmless = |one: &serde_json::Value| {
+            one["severity"] != "critical" || one["code"] == "writes-to-replica"
+        };
+        let report = self
+            .namespace
+            .until(self.system.set, "one cluster of three", |report| {
+                rows(report)
+                    .iter()
+                    .filter(|row| row["safe"]["answer"] == "yes")
+                    .count()
+                    >= 2
+                    && report["findings"]
+                        .as_array()
+                        .expect("findings")
+                        .iter()
+                        .all(is_harmless)
+            });
         assert!(!short(&report).contains("fenced"), "{}", short(&report));
     }
 
@@ -130,9 +188,14 @@ impl Cluster {
     fn crash(&self, ordinals: &[u32]) {
         let is_server = |name: &str, _: &str| name == self.system.server;
         let pods: Vec<String> = ordinals.iter().map(|ordinal| self.pod(*ordinal)).collect();
-        let frozen: Vec<_> = pods.iter().flat_map(|pod| freeze(&self.namespace, pod, is_server)).collect();
+        let frozen: Vec<_> = pods
+            .iter()
+            .flat_map(|pod| freeze(&self.namespace, pod, is_server))
+            .collect();
         for pod in &pods {
-            self.namespace.kubectl(&["delete", "pod", pod, "--grace-period=1"]).ok();
+            self.namespace
+                .kubectl(&["delete", "pod", pod, "--grace-period=1"])
+                .ok();
         }
         for process in frozen {
             run("kill", &["-KILL", &process]);
@@ -145,7 +208,11 @@ impl Cluster {
         let line = format!("promote {} --failover", self.system.set);
         eventually("the command", || {
             let screen = self.namespace.screen(self.system.set);
-            if screen.contains(&format!("kubectl stateful {line} -n")) { Ok(()) } else { Err(screen) }
+            if screen.contains(&format!("kubectl stateful {line} -n")) {
+                Ok(())
+            } else {
+                Err(screen)
+            }
         });
         let mut running = Running::at_terminal(&self.namespace, &[&line]);
         running.confirm_each_plan();
@@ -169,13 +236,20 @@ impl Cluster {
         }
         self.until_whole();
         (0..3).for_each(|ordinal| self.assert_has_every_write(ordinal));
-        let marks = self.namespace.kubectl(&["get", "pvc", "-o", "jsonpath={..annotations}"]).ok();
-        assert!(!marks.contains("io/position") && !marks.contains("io/fenced"), "{marks}");
+        let marks = self
+            .namespace
+            .kubectl(&["get", "pvc", "-o", "jsonpath={..annotations}"])
+            .ok();
+        assert!(
+            !marks.contains("io/position") && !marks.contains("io/fenced"),
+            "{marks}"
+        );
         proves("one cluster with every write, also after each pod was replaced");
     }
 }
 
-/// Two nodes fail at once. Unless the pod of the last member `stays`, `OrderedReady` keeps it from starting again.
+/// Two nodes fail at once. Unless the pod of the last member `stays`, `OrderedReady` keeps it from
+/// starting again.
 fn loses_two_nodes(mut cluster: Cluster, stays: bool) {
     cluster.assert_has_every_write(2);
     let nodes = [0, 1].map(|ordinal| cluster.node_of(ordinal));
@@ -185,7 +259,9 @@ fn loses_two_nodes(mut cluster: Cluster, stays: bool) {
         cluster.crash(&[2]);
     }
     let unattended = ["promote", cluster.system.set, "--failover", "--yes"];
-    cluster.namespace.refuses(&unattended, &["--accept-loss any", "--allow node-off"]);
+    cluster
+        .namespace
+        .refuses(&unattended, &["--accept-loss any", "--allow node-off"]);
 
     let screen = cluster.recover_as_printed();
     assert_eq!(screen.contains("gets the volumes of"), !stays, "{screen}");
@@ -205,20 +281,29 @@ fn all_stop(mut cluster: Cluster) {
     for node in &nodes {
         run("kubectl", &["cordon", &node.name]).ok();
     }
-    cluster.namespace.kubectl(&["delete", "pod", &cluster.pod(0)]).ok();
+    cluster
+        .namespace
+        .kubectl(&["delete", "pod", &cluster.pod(0)])
+        .ok();
     cluster.write(1..3);
     cluster.crash(&[1, 2]);
     drop(cordoned);
 
     let screen = cluster.recover_as_printed();
-    assert!(screen.contains("no data loss") && !screen.contains("stateful rebuild"), "{screen}");
+    assert!(
+        screen.contains("no data loss") && !screen.contains("stateful rebuild"),
+        "{screen}"
+    );
     (0..3).for_each(|ordinal| cluster.assert_has_every_write(ordinal));
     proves("all members are back, with the write that the first one had missed");
     cluster.assert_lasts(&screen);
 }
 
 fn ordered(manifest: &str) -> String {
-    manifest.replace("podManagementPolicy: Parallel", "podManagementPolicy: OrderedReady")
+    manifest.replace(
+        "podManagementPolicy: Parallel",
+        "podManagementPolicy: OrderedReady",
+    )
 }
 
 fn mongodb(version: &str) -> String {
@@ -227,13 +312,19 @@ fn mongodb(version: &str) -> String {
     if version == "8.0" {
         manifest
     } else {
-        manifest.replace("--setParameter shutdownTimeoutMillisForSignaledShutdown=3000", "")
+        manifest.replace(
+            "--setParameter shutdownTimeoutMillisForSignaledShutdown=3000",
+            "",
+        )
     }
 }
 
 #[test]
 fn galera_loses_two_nodes() {
-    loses_two_nodes(Cluster::start(&GALERA, "two-nodes", &workload("mariadb-galera")), true);
+    loses_two_nodes(
+        Cluster::start(&GALERA, "two-nodes", &workload("mariadb-galera")),
+        true,
+    );
 }
 
 #[test]
@@ -243,12 +334,19 @@ pub(crate) fn all_members_of_galera_stop() {
 
 #[test]
 fn a_group_loses_two_nodes() {
-    loses_two_nodes(Cluster::start(&GROUP, "two-nodes", &workload("mysql-group")), true);
+    loses_two_nodes(
+        Cluster::start(&GROUP, "two-nodes", &workload("mysql-group")),
+        true,
+    );
 }
 
 #[test]
 fn all_members_of_a_group_stop() {
-    all_stop(Cluster::start(&GROUP, "all", &ordered(&workload("mysql-group"))));
+    all_stop(Cluster::start(
+        &GROUP,
+        "all",
+        &ordered(&workload("mysql-group")),
+    ));
 }
 
 #[test]
@@ -269,8 +367,14 @@ fn etcd_loses_two_nodes() {
 #[test]
 pub(crate) fn etcd_with_tls_loses_two_nodes_and_the_last_pod() {
     let manifest = ordered(&workload("etcd"))
-        .replace("httpGet: {port: client, path: /health}", "tcpSocket: {port: peer}")
-        .replace("- --initial-cluster-token", "- --peer-auto-tls\n        - --initial-cluster-token")
+        .replace(
+            "httpGet: {port: client, path: /health}",
+            "tcpSocket: {port: peer}",
+        )
+        .replace(
+            "- --initial-cluster-token",
+            "- --peer-auto-tls\n        - --initial-cluster-token",
+        )
         .replace("peer-urls=http:", "peer-urls=https:")
         .replace("=http://etcd-", "=https://etcd-");
     loses_two_nodes(Cluster::start(&ETCD, "no-pod", &manifest), false);

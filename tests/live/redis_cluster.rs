@@ -7,15 +7,26 @@ use crate::restart::restart;
 use crate::support::{Namespace, codes, proves, row, rows, short, workload};
 
 /// The slot of the key, 5061, belongs to shard-0.
-const WRITERS: Writers = Writers { container: "valkey", client: "valkey-cli", key: "{bar}" };
+const WRITERS: Writers = Writers {
+    container: "valkey",
+    client: "valkey-cli",
+    key: "{bar}",
+};
 
 fn valkey(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.exec(pod, &[&["valkey-cli"], words].concat()).ok().trim_end().to_owned()
+    namespace
+        .exec(pod, &[&["valkey-cli"], words].concat())
+        .ok()
+        .trim_end()
+        .to_owned()
 }
 
 /// Whether the first three nodes are masters with a replica each.
 fn is_healthy(report: &Value) -> bool {
-    let roles: Vec<&str> = rows(report).iter().filter_map(|row| row["role"]["value"].as_str()).collect();
+    let roles: Vec<&str> = rows(report)
+        .iter()
+        .filter_map(|row| row["role"]["value"].as_str())
+        .collect();
     roles == ["peer", "peer", "peer", "replica", "replica", "replica"]
         && rows(report)[3..].iter().all(follows)
         && codes(report).is_empty()
@@ -26,13 +37,25 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     let namespace = Namespace::new("shard");
     namespace.start(&workload("redis-cluster"), "shard", 6);
     let report = namespace.until("shard", "six standalone nodes", |report| {
-        report["head"]["ready"] == 6 && rows(report).iter().all(|row| row["role"]["value"] == "detached")
+        report["head"]["ready"] == 6
+            && rows(report)
+                .iter()
+                .all(|row| row["role"]["value"] == "detached")
     });
-    assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
-    namespace.exec("shard-0", &["sh", "/scripts/create.sh"]).ok();
+    assert!(
+        codes(&report).contains(&"member-not-serving"),
+        "{}",
+        short(&report)
+    );
+    namespace
+        .exec("shard-0", &["sh", "/scripts/create.sh"])
+        .ok();
     let report = namespace.until("shard", "three masters with a replica each", is_healthy);
     assert_eq!(report["head"]["engine"]["title"], "Valkey");
-    assert_eq!(report["head"]["cluster"], "cluster ok, 3 masters and 3 replicas, all slots served");
+    assert_eq!(
+        report["head"]["cluster"],
+        "cluster ok, 3 masters and 3 replicas, all slots served"
+    );
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
@@ -43,18 +66,38 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
 }
 
 fn switches_over(namespace: &Namespace, report: &Value) {
-    let replica = rows(report).iter().find(|row| row["share"] == "replica of shard-0").expect("a replica of shard-0");
+    let replica = rows(report)
+        .iter()
+        .find(|row| row["share"] == "replica of shard-0")
+        .expect("a replica of shard-0");
     let second = replica["pod"].as_str().expect("a name");
-    let loops = WRITERS.begin(namespace, "shard-1", "-c -h 127.0.0.1", &["shard-0", second]);
+    let loops = WRITERS.begin(
+        namespace,
+        "shard-1",
+        "-c -h 127.0.0.1",
+        &["shard-0", second],
+    );
     let unnamed = namespace.stateful(&["promote", "shard", "--yes"]);
-    assert!(unnamed.code == 2 && unnamed.stderr.contains("--to POD"), "{unnamed:?}");
+    assert!(
+        unnamed.code == 2 && unnamed.stderr.contains("--to POD"),
+        "{unnamed:?}"
+    );
     let until_follows = |replica: &str, master: &str| {
         let share = format!("replica of {master}");
         namespace.until("shard", &format!("{replica} as a {share}"), |report| {
-            row(report, replica)["share"] == share && rows(report).iter().filter(|row| follows(row)).count() == 3
+            row(report, replica)["share"] == share
+                && rows(report).iter().filter(|row| follows(row)).count() == 3
         });
     };
-    namespace.changes(&["promote", "shard", "--to", second, "--expected-primary", "shard-0", "--yes"]);
+    namespace.changes(&[
+        "promote",
+        "shard",
+        "--to",
+        second,
+        "--expected-primary",
+        "shard-0",
+        "--yes",
+    ]);
     loops.until_written(20);
     until_follows("shard-0", second);
     namespace.changes(&["undo", "shard", "--yes"]);
@@ -65,20 +108,43 @@ fn switches_over(namespace: &Namespace, report: &Value) {
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
-    namespace.exec("shard-0", &["sh", "-c", "seq -f 'SET key%g value' 30 | valkey-cli -c"]).ok();
+    namespace
+        .exec(
+            "shard-0",
+            &["sh", "-c", "seq -f 'SET key%g value' 30 | valkey-cli -c"],
+        )
+        .ok();
     let keys = || ["shard-0", "shard-1", "shard-2"].map(|pod| valkey(namespace, pod, &["DBSIZE"]));
     let before = keys();
-    namespace.refuses(&["scale-down", "shard", "--replicas", "5"], &["would have no replica"]);
-    namespace.changes(&["scale-down", "shard", "--replicas", "5", "--allow", "redundancy", "--yes"]);
+    namespace.refuses(
+        &["scale-down", "shard", "--replicas", "5"],
+        &["would have no replica"],
+    );
+    namespace.changes(&[
+        "scale-down",
+        "shard",
+        "--replicas",
+        "5",
+        "--allow",
+        "redundancy",
+        "--yes",
+    ]);
     for pod in ["shard-0", "shard-1", "shard-2", "shard-3", "shard-4"] {
-        assert!(valkey(namespace, pod, &["CLUSTER", "INFO"]).contains("cluster_known_nodes:5"), "{pod}");
+        assert!(
+            valkey(namespace, pod, &["CLUSTER", "INFO"]).contains("cluster_known_nodes:5"),
+            "{pod}"
+        );
     }
     let report = namespace.until_found("shard", "single-copy");
     assert_eq!(keys(), before, "{}", short(&report));
     proves("6 -> 5: no node lists the replica any more");
 
     namespace.changes(&["undo", "shard", "--yes"]);
-    namespace.until("shard", "three masters with a replica each again", is_healthy);
+    namespace.until(
+        "shard",
+        "three masters with a replica each again",
+        is_healthy,
+    );
     proves("undo adds the replica to the cluster again, with the same master");
 }
 
@@ -86,15 +152,32 @@ fn a_master_with_slots_is_not_removed(namespace: &Namespace) {
     let report = namespace.until("shard", "shard-5 a master", |report| {
         let master = row(report, "shard-5")["role"]["value"] == "peer";
         if !master {
-            // Repeated until it succeeds: masters vote only after they have learned whose replica it is.
+            // Repeated until it succeeds: masters vote only after they have learned whose replica
+            // it is.
             valkey(namespace, "shard-5", &["CLUSTER", "FAILOVER"]);
         }
         master && rows(report).iter().filter(|row| follows(row)).count() == 3
     });
-    let share = row(&report, "shard-5")["share"].as_str().expect("a share").to_owned();
+    let share = row(&report, "shard-5")["share"]
+        .as_str()
+        .expect("a share")
+        .to_owned();
     assert!(share.contains("slots"), "{share}");
     let slots = share.split(' ').next().expect("a number");
-    let expected = [&format!("shard-5 is the master of {slots} slots with"), "redis-cli --cluster reshard"];
-    namespace.refuses(&["scale-down", "shard", "--replicas", "5", "--allow", "redundancy"], &expected);
+    let expected = [
+        &format!("shard-5 is the master of {slots} slots with"),
+        "redis-cli --cluster reshard",
+    ];
+    namespace.refuses(
+        &[
+            "scale-down",
+            "shard",
+            "--replicas",
+            "5",
+            "--allow",
+            "redundancy",
+        ],
+        &expected,
+    );
     proves("a master with slots is not removed, and the number of slots is reported");
 }

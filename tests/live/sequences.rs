@@ -1,7 +1,10 @@
-//! A command is interrupted, somebody does something ordinary, and a command of the plugin leads back to a healthy database.
+//! A command is interrupted, somebody does something ordinary, and a command of the plugin leads
+//! back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, finding, run, short};
+use crate::support::{
+    Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, finding, run, short,
+};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -9,33 +12,51 @@ const UNCORDON: &str = "uncordon node-1 node-2 node-3";
 #[test]
 fn interrupted_switchovers_of_postgresql_have_a_way_out() {
     let db = Database::start(POSTGRES, "switch");
-    let output = db.interrupt("promote db --to 1", "-INT", |step| step.contains("configure db-0"));
+    let output = db.interrupt("promote db --to 1", "-INT", |step| {
+        step.contains("configure db-0")
+    });
     assert!(output.contains("all steps were undone"), "{output}");
     db.kubectl("delete pod db-0");
-    assert_eq!(db.assert_healthy("Ctrl-C, then the primary's pod is deleted"), "db-0");
+    assert_eq!(
+        db.assert_healthy("Ctrl-C, then the primary's pod is deleted"),
+        "db-0"
+    );
 
     db.kill_at("promote db --to 1", "point service");
     db.kubectl("delete pod db-0");
     let frozen = freeze(&db.namespace, "db-2", |name, _| name == "postgres");
-    assert!(db.try_run("undo db").stderr.contains("could become a second primary: the role of db-2 is unknown"));
+    assert!(
+        db.try_run("undo db")
+            .stderr
+            .contains("could become a second primary: the role of db-2 is unknown")
+    );
     thaw(&frozen);
     db.wait_for_members();
     assert_eq!(db.follow_suggestions(&["unfinished-run"]), 1);
-    assert_eq!(db.assert_healthy("killed, the primary's pod is deleted, undo"), "db-0");
+    assert_eq!(
+        db.assert_healthy("killed, the primary's pod is deleted, undo"),
+        "db-0"
+    );
 
     db.kill_at("promote db --to 1", "point service");
     db.run("undo db --abandon");
     db.kubectl("delete pod db-0");
     db.wait_for_members();
     db.run("promote db");
-    assert_eq!(db.assert_healthy("abandoned, the primary restarts as a standby, promote"), "db-0");
+    assert_eq!(
+        db.assert_healthy("abandoned, the primary restarts as a standby, promote"),
+        "db-0"
+    );
 
     manifest_is_applied_during_a_switchover(&db);
     db.kill_at("promote db --to 0", "replicate from");
     db.run("undo db --abandon");
     db.wait_for_members();
     assert_eq!(db.follow_suggestions(&["run-leftover"]), 1);
-    assert_eq!(db.assert_healthy("abandoned after the promotion, repair"), "db-0");
+    assert_eq!(
+        db.assert_healthy("abandoned after the promotion, repair"),
+        "db-0"
+    );
     member_returns_after_a_switchover(&db, 1);
 }
 
@@ -44,7 +65,11 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     let db = Database::start(POSTGRES, "fail");
     db.with_unresponsive("db-0", || {
         db.kill_at(FAILOVER, "create replication slots");
-        assert!(db.try_run("resume db").stderr.contains("since the data loss was measured"));
+        assert!(
+            db.try_run("resume db")
+                .stderr
+                .contains("since the data loss was measured")
+        );
         db.run("undo db");
         db.kill_at(FAILOVER, "replicate from");
     });
@@ -53,8 +78,9 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     assert!(short(&db.report()).contains("db-1 is not recreated while db-0 is fenced"));
     assert_eq!(db.follow_suggestions(&["run-leftover"]), 1);
     db.run("resume db");
-    let primary =
-        db.assert_healthy("failover killed after the promotion, uncordon, the new primary is deleted, resume");
+    let primary = db.assert_healthy(
+        "failover killed after the promotion, uncordon, the new primary is deleted, resume",
+    );
 
     db.with_unresponsive(&primary, || db.kill_at(FAILOVER, "replicate from"));
     db.run("undo db --abandon");
@@ -64,14 +90,21 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.run("promote db --to 0");
     db.kill_at("migrate db-2", "copy the remaining changes");
     db.kubectl("scale statefulset db --replicas 2");
-    assert!(db.try_run("resume db").combined().contains("all steps were undone"));
+    assert!(
+        db.try_run("resume db")
+            .combined()
+            .contains("all steps were undone")
+    );
     db.kubectl("scale statefulset db --replicas 3");
     db.assert_healthy("migration killed, its member is scaled away, resume");
 
     db.kill_at("migrate db-2", "the old pvc/data-db-2 is terminating");
     db.kubectl("scale statefulset db --replicas 2");
     db.kubectl("wait --for=delete pod/db-2");
-    db.namespace.refuses(&["undo", "db"], &["db-2 may have written data on", "--volume old"]);
+    db.namespace.refuses(
+        &["undo", "db"],
+        &["db-2 may have written data on", "--volume old"],
+    );
     db.kubectl("scale statefulset db --replicas 3");
     db.run("resume db");
     db.assert_healthy("migration killed at the swap, the member is scaled away: no undo, resume");
@@ -83,10 +116,16 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     db.kill_at("promote redis --to 2", "save the new role");
     db.kubectl("delete pod redis-2");
     db.run("resume redis");
-    assert_eq!(db.assert_healthy("killed after the promotion, the new master's pod is deleted, resume"), "redis-2");
+    assert_eq!(
+        db.assert_healthy("killed after the promotion, the new master's pod is deleted, resume"),
+        "redis-2"
+    );
 
     db.kubectl("scale statefulset redis --replicas 2");
-    db.namespace.refuses(&["promote", "redis"], &["which is not a member", "--replicas 3"]);
+    db.namespace.refuses(
+        &["promote", "redis"],
+        &["which is not a member", "--replicas 3"],
+    );
     db.kubectl("scale statefulset redis --replicas 3");
     db.assert_healthy("the master is scaled away and back");
     manifest_is_applied_during_a_switchover(&db);
@@ -100,21 +139,39 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
     db.run("cleanup redis-2 --allow data-loss");
-    assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
+    assert!(
+        !codes(&db.report())
+            .iter()
+            .any(|code| code.starts_with("volume-re")),
+        "{}",
+        short(&db.report())
+    );
 }
 
 #[test]
 fn interrupted_switchovers_of_mariadb_have_a_way_out() {
     let db = Database::start(MARIADB, "switch");
-    db.kill_at("promote maria --to 1", "make maria-0 replicate from maria-1: done");
+    db.kill_at(
+        "promote maria --to 1",
+        "make maria-0 replicate from maria-1: done",
+    );
     db.kubectl("delete pod maria-0");
     db.run("undo maria");
-    assert_eq!(db.assert_healthy("killed, the primary's pod is deleted, undo"), "maria-0");
+    assert_eq!(
+        db.assert_healthy("killed, the primary's pod is deleted, undo"),
+        "maria-0"
+    );
 
-    db.kill_at("promote maria --to 1", "make maria-0 replicate from maria-1: done");
+    db.kill_at(
+        "promote maria --to 1",
+        "make maria-0 replicate from maria-1: done",
+    );
     db.run("undo maria --abandon");
     db.run("promote maria --to 0");
-    assert_eq!(db.assert_healthy("abandoned without a writable member, promote"), "maria-0");
+    assert_eq!(
+        db.assert_healthy("abandoned without a writable member, promote"),
+        "maria-0"
+    );
     member_returns_after_a_switchover(&db, 1);
 }
 
@@ -133,7 +190,11 @@ fn member_returns_after_a_switchover(db: &Database, to: u32) {
     db.run(&format!("promote SET --to {to}"));
     db.kubectl("scale statefulset SET --replicas 3");
     db.wait_for_members();
-    assert!(db.run(&format!("promote SET --to {to}")).combined().contains("-2 replicate from"));
+    assert!(
+        db.run(&format!("promote SET --to {to}"))
+            .combined()
+            .contains("-2 replicate from")
+    );
     db.assert_healthy("a removed member returns after a switchover, repair");
 }
 
@@ -149,10 +210,11 @@ fn random_sequences_of_redis_lose_no_write() {
 
 /// Runs two sequences, or those with the seeds in `KUBECTL_STATEFUL_SEEDS=FIRST..END`.
 fn run_random_sequences(engine: Engine, first_seed: u64) {
-    let seeds = std::env::var("KUBECTL_STATEFUL_SEEDS").map_or(first_seed..first_seed + 2, |range| {
-        let (first, end) = range.split_once("..").expect("FIRST..END");
-        first.parse().expect("a number")..end.parse().expect("a number")
-    });
+    let seeds =
+        std::env::var("KUBECTL_STATEFUL_SEEDS").map_or(first_seed..first_seed + 2, |range| {
+            let (first, end) = range.split_once("..").expect("FIRST..END");
+            first.parse().expect("a number")..end.parse().expect("a number")
+        });
     let db = Database::start(engine, "random");
     let mut primary = db.assert_healthy("the start");
     for seed in seeds {
@@ -161,11 +223,25 @@ fn run_random_sequences(engine: Engine, first_seed: u64) {
         match random.u8(..5) {
             0 => db.apply(),
             1 => db.kubectl(UNCORDON),
-            2 => db.kubectl(&format!("scale statefulset SET --replicas {}", random.u8(2..=3))),
-            _ => db.kubectl(&format!("delete pod SET-{} --ignore-not-found", random.u8(..3))),
+            2 => db.kubectl(&format!(
+                "scale statefulset SET --replicas {}",
+                random.u8(2..=3)
+            )),
+            _ => db.kubectl(&format!(
+                "delete pod SET-{} --ignore-not-found",
+                random.u8(..3)
+            )),
         }
-        let next = ["resume SET", "undo SET", "undo SET --abandon", "promote SET"];
-        db.try_run(&format!("{} --timeout 40s", next[random.usize(..next.len())]));
+        let next = [
+            "resume SET",
+            "undo SET",
+            "undo SET --abandon",
+            "promote SET",
+        ];
+        db.try_run(&format!(
+            "{} --timeout 40s",
+            next[random.usize(..next.len())]
+        ));
         recover(&db);
         primary = db.assert_healthy(&format!("seed {seed}"));
     }
@@ -175,32 +251,60 @@ fn interrupt_any_command(db: &Database, primary: &str, random: &mut fastrand::Rn
     let is_last_primary = primary.ends_with('2');
     let (line, steps) = match random.u8(..5) {
         0 => (FAILOVER, 9),
-        1 => (if is_last_primary { "migrate SET-1" } else { "migrate SET-2" }, 12),
+        1 => (
+            if is_last_primary {
+                "migrate SET-1"
+            } else {
+                "migrate SET-2"
+            },
+            12,
+        ),
         2 if !is_last_primary => ("scale-down SET --replicas 2", 1),
         _ => ("promote SET", 7),
     };
-    let (step, signal) = (format!("{}/", random.u8(1..=steps)), if random.bool() { "-KILL" } else { "-INT" });
+    let (step, signal) = (
+        format!("{}/", random.u8(1..=steps)),
+        if random.bool() { "-KILL" } else { "-INT" },
+    );
     let delay = std::time::Duration::from_millis(random.u64(..500));
-    let is_due = |progress: &str| progress.starts_with(&step).then(|| std::thread::sleep(delay)).is_some();
+    let is_due = |progress: &str| {
+        progress
+            .starts_with(&step)
+            .then(|| std::thread::sleep(delay))
+            .is_some()
+    };
     let interrupt = || drop(db.interrupt(line, signal, is_due));
-    if line == FAILOVER { db.with_unresponsive(primary, interrupt) } else { interrupt() }
+    if line == FAILOVER {
+        db.with_unresponsive(primary, interrupt)
+    } else {
+        interrupt()
+    }
 }
 
 /// Ends the run, and repairs the database only with commands that the plugin has or suggests.
 fn recover(db: &Database) {
     db.kubectl("scale statefulset SET --replicas 3");
-    for command in ["resume SET", "undo SET", "undo SET --abandon", "undo SET --abandon"] {
+    for command in [
+        "resume SET",
+        "undo SET",
+        "undo SET --abandon",
+        "undo SET --abandon",
+    ] {
         if codes(&db.report()).contains(&"unfinished-run") {
             db.try_run(&format!("{command} --timeout 60s"));
         }
     }
     db.kubectl("scale statefulset SET --replicas 3");
     db.kubectl(UNCORDON);
-    eventually("no leftovers", || match db.follow_suggestions(&["run-leftover", "member-fenced"]) {
-        0 => Ok(()),
-        _ => Err(short(&db.report())),
+    eventually("no leftovers", || {
+        match db.follow_suggestions(&["run-leftover", "member-fenced"]) {
+            0 => Ok(()),
+            _ => Err(short(&db.report())),
+        }
     });
     let report = db.wait_for_members();
-    let to = report["head"]["primaries"]["value"][0].as_str().map(|primary| format!(" --to {primary}"));
+    let to = report["head"]["primaries"]["value"][0]
+        .as_str()
+        .map(|primary| format!(" --to {primary}"));
     db.run(&format!("promote SET{}", to.unwrap_or_default()));
 }

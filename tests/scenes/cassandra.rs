@@ -8,27 +8,59 @@ use crate::scene::{Scene, steps_of};
 
 /// Returns a section of a recording; each starts with `== NAME`.
 fn section(recording: &str, name: &str) -> Option<String> {
-    let sections = recording.split("== ").filter_map(|section| section.split_once('\n'));
-    sections.filter(|(title, _)| *title == name).map(|(_, content)| content.to_owned()).next()
+    let sections = recording
+        .split("== ")
+        .filter_map(|section| section.split_once('\n'));
+    sections
+        .filter(|(title, _)| *title == name)
+        .map(|(_, content)| content.to_owned())
+        .next()
 }
 
 #[test]
 fn drained_node_is_decommissioned_before_removal() {
     let scene = Scene::in_namespace("shop");
     scene.add_stateful_set("ca", "cassandra:5.0.6", 2);
-    scene.cluster(|cluster| cluster.change("statefulsets/ca", json!({"spec": {"ordinals": {"start": 1}}})));
+    scene.cluster(|cluster| {
+        cluster.change(
+            "statefulsets/ca",
+            json!({"spec": {"ordinals": {"start": 1}}}),
+        )
+    });
     for pod in ["ca-1", "ca-2"] {
-        scene.patch(&format!("pods/{pod}"), json!({"status": {"podIP": pod.replace("ca-", "127.0.0.2")}}));
+        scene.patch(
+            &format!("pods/{pod}"),
+            json!({"status": {"podIP": pod.replace("ca-", "127.0.0.2")}}),
+        );
     }
     // `nodetool drain` was run on ca-2.
     scene.exec(|_, call| {
         let recording = recorded(&format!("cassandra/5.0.6/drained-{}.txt", call.pod));
-        let [.., word] = call.args()[..] else { return None };
-        section(&recording, &format!("cassandra-{word}")).map_or_else(|| fails("not recorded"), prints)
+        let [.., word] = call.args()[..] else {
+            return None;
+        };
+        section(&recording, &format!("cassandra-{word}"))
+            .map_or_else(|| fails("not recorded"), prints)
     });
-    let output = scene.run(&["scale-down", "ca", "--replicas", "1", "--dry-run", "-o", "json"]);
-    let steps = || steps_of(&serde_json::from_str::<Value>(&output.stdout).unwrap()).as_array().unwrap().len();
+    let output = scene.run(&[
+        "scale-down",
+        "ca",
+        "--replicas",
+        "1",
+        "--dry-run",
+        "-o",
+        "json",
+    ]);
+    let steps = || {
+        steps_of(&serde_json::from_str::<Value>(&output.stdout).unwrap())
+            .as_array()
+            .unwrap()
+            .len()
+    };
     // With a single step, the StatefulSet is scaled without a decommission.
     let is_fixed = output.code == Some(4) || steps() > 1;
-    assert!(is_fixed, "a drained node counts as decommissioned: {output:?}");
+    assert!(
+        is_fixed,
+        "a drained node counts as decommissioned: {output:?}"
+    );
 }

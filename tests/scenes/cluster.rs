@@ -23,38 +23,101 @@ pub(crate) struct Kind {
     pub(crate) is_namespaced: bool,
 }
 
-const fn namespaced(api: &'static str, resource: &'static str, short: &'static str, name: &'static str) -> Kind {
-    Kind { api, resource, short, name, is_namespaced: true }
+const fn namespaced(
+    api: &'static str,
+    resource: &'static str,
+    short: &'static str,
+    name: &'static str,
+) -> Kind {
+    Kind {
+        api,
+        resource,
+        short,
+        name,
+        is_namespaced: true,
+    }
 }
 
-const fn cluster_wide(api: &'static str, resource: &'static str, short: &'static str, name: &'static str) -> Kind {
-    Kind { api, resource, short, name, is_namespaced: false }
+const fn cluster_wide(
+    api: &'static str,
+    resource: &'static str,
+    short: &'static str,
+    name: &'static str,
+) -> Kind {
+    Kind {
+        api,
+        resource,
+        short,
+        name,
+        is_namespaced: false,
+    }
 }
 
-/// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in addition.
+/// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in
+/// addition.
 static KINDS: [Kind; 24] = [
     namespaced("apps/v1", "controllerrevisions", "", "ControllerRevision"),
     namespaced("apps/v1", "daemonsets", "ds", "DaemonSet"),
     namespaced("apps/v1", "deployments", "deploy", "Deployment"),
     namespaced("apps/v1", "replicasets", "rs", "ReplicaSet"),
     namespaced("apps/v1", "statefulsets", "sts", "StatefulSet"),
-    namespaced("autoscaling/v2", "horizontalpodautoscalers", "hpa", "HorizontalPodAutoscaler"),
+    namespaced(
+        "autoscaling/v2",
+        "horizontalpodautoscalers",
+        "hpa",
+        "HorizontalPodAutoscaler",
+    ),
     namespaced("coordination.k8s.io/v1", "leases", "", "Lease"),
     namespaced("discovery.k8s.io/v1", "endpointslices", "", "EndpointSlice"),
-    namespaced("networking.k8s.io/v1", "networkpolicies", "netpol", "NetworkPolicy"),
-    namespaced("policy/v1", "poddisruptionbudgets", "pdb", "PodDisruptionBudget"),
-    cluster_wide("snapshot.storage.k8s.io/v1", "volumesnapshotclasses", "", "VolumeSnapshotClass"),
-    namespaced("snapshot.storage.k8s.io/v1", "volumesnapshots", "", "VolumeSnapshot"),
+    namespaced(
+        "networking.k8s.io/v1",
+        "networkpolicies",
+        "netpol",
+        "NetworkPolicy",
+    ),
+    namespaced(
+        "policy/v1",
+        "poddisruptionbudgets",
+        "pdb",
+        "PodDisruptionBudget",
+    ),
+    cluster_wide(
+        "snapshot.storage.k8s.io/v1",
+        "volumesnapshotclasses",
+        "",
+        "VolumeSnapshotClass",
+    ),
+    namespaced(
+        "snapshot.storage.k8s.io/v1",
+        "volumesnapshots",
+        "",
+        "VolumeSnapshot",
+    ),
     cluster_wide("storage.k8s.io/v1", "csinodes", "", "CSINode"),
     cluster_wide("storage.k8s.io/v1", "storageclasses", "sc", "StorageClass"),
-    cluster_wide("storage.k8s.io/v1", "volumeattachments", "", "VolumeAttachment"),
+    cluster_wide(
+        "storage.k8s.io/v1",
+        "volumeattachments",
+        "",
+        "VolumeAttachment",
+    ),
     namespaced("v1", "configmaps", "cm", "ConfigMap"),
     namespaced("v1", "events", "ev", "Event"),
     cluster_wide("v1", "nodes", "no", "Node"),
-    namespaced("v1", "persistentvolumeclaims", "pvc", "PersistentVolumeClaim"),
+    namespaced(
+        "v1",
+        "persistentvolumeclaims",
+        "pvc",
+        "PersistentVolumeClaim",
+    ),
     cluster_wide("v1", "persistentvolumes", "pv", "PersistentVolume"),
     namespaced("v1", "pods", "po", "Pod"),
-    namespaced("v1", "replicationcontrollers", "rc", "ReplicationController"),
+    namespaced(
+        "v1",
+        "replicationcontrollers",
+        "rc",
+        "ReplicationController",
+    ),
     namespaced("v1", "resourcequotas", "quota", "ResourceQuota"),
     namespaced("v1", "services", "svc", "Service"),
 ];
@@ -86,7 +149,11 @@ pub(crate) struct ApiError {
 
 impl ApiError {
     pub(crate) fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { code, reason, message: message.into() }
+        Self {
+            code,
+            reason,
+            message: message.into(),
+        }
     }
 
     fn not_found(object: &str) -> Self {
@@ -113,7 +180,9 @@ impl Selection {
             (found, None) => found.is_some(),
             (None, Some(_)) => false,
         };
-        let is = |(path, value): &(String, String)| object.pointer(path).is_some_and(|found| found == value);
+        let is = |(path, value): &(String, String)| {
+            object.pointer(path).is_some_and(|found| found == value)
+        };
         self.labels.iter().all(has)
             && self.without.iter().all(|key| labels.get(key).is_none())
             && self.fields.iter().all(is)
@@ -138,11 +207,13 @@ pub(crate) struct Cluster {
     pub(crate) max_pods: usize,
     /// Whether the controllers of `scheduler.rs` run.
     pub(crate) has_scheduler: bool,
-    /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise they depend on the ordinal.
+    /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise
+    /// they depend on the ordinal.
     pub(crate) spreads_pods: bool,
     /// How often the StatefulSet controller is the first to replace a deleted PVC of a pending pod.
     pub(crate) pvc_races: usize,
-    /// A PVC whose binding the scheduler misses until the PVC changes again, with its version at that moment.
+    /// A PVC whose binding the scheduler misses until the PVC changes again, with its version at
+    /// that moment.
     pub(crate) missed_binding: Option<(&'static str, Option<Value>)>,
     /// The data on the PVs.
     pub(crate) disks: Disks,
@@ -192,12 +263,18 @@ impl Cluster {
     /// Returns the objects of a resource, sorted by name.
     pub(crate) fn all(&self, resource: &str) -> Vec<&Value> {
         // `0` is the character after `/`.
-        self.objects.range(format!("{resource}/")..format!("{resource}0")).map(|(_, object)| object).collect()
+        self.objects
+            .range(format!("{resource}/")..format!("{resource}0"))
+            .map(|(_, object)| object)
+            .collect()
     }
 
     /// Returns the selected objects of a resource.
     pub(crate) fn select(&self, resource: &str, selection: &Selection) -> Vec<&Value> {
-        self.all(resource).into_iter().filter(|object| selection.matches(object)).collect()
+        self.all(resource)
+            .into_iter()
+            .filter(|object| selection.matches(object))
+            .collect()
     }
 
     /// Creates an object.
@@ -210,15 +287,22 @@ impl Cluster {
         }
         let name = metadata["name"].as_str().unwrap_or_default().to_owned();
         if name.is_empty() {
-            return Err(ApiError::new(422, "Invalid", "metadata.name: Required value"));
+            return Err(ApiError::new(
+                422,
+                "Invalid",
+                "metadata.name: Required value",
+            ));
         }
         metadata["uid"] = json!(format!("uid-{change}"));
         metadata["generation"] = json!(1);
         metadata["resourceVersion"] = json!(change.to_string());
         if metadata["creationTimestamp"].is_null() {
             // Journals are sorted by it, together with local ones. Other objects are old.
-            let opened = entries.as_str().and_then(|lines| serde_json::from_str::<Value>(lines.lines().next()?).ok());
-            metadata["creationTimestamp"] = opened.map_or(json!("2026-01-01T00:00:00Z"), |entry| entry["at"].clone());
+            let opened = entries
+                .as_str()
+                .and_then(|lines| serde_json::from_str::<Value>(lines.lines().next()?).ok());
+            metadata["creationTimestamp"] =
+                opened.map_or(json!("2026-01-01T00:00:00Z"), |entry| entry["at"].clone());
         }
         if kind.is_namespaced {
             metadata["namespace"] = json!(self.namespace);
@@ -227,13 +311,23 @@ impl Cluster {
         object["kind"] = json!(kind.name);
         let path = format!("{}/{name}", kind.resource);
         if self.objects.contains_key(&path) {
-            return Err(ApiError::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", kind.resource)));
+            return Err(ApiError::new(
+                409,
+                "AlreadyExists",
+                format!("{} \"{name}\" already exists", kind.resource),
+            ));
         }
         let (used, limit) = (self.all("pods").len(), self.max_pods);
         if kind.resource == "pods" && used >= limit {
-            let quota =
-                format!("exceeded quota: few-pods, requested: pods=1, used: pods={used}, limited: pods={limit}");
-            return Err(ApiError::new(403, "Forbidden", format!("pods \"{name}\" is forbidden: {quota}")));
+            let quota = format!(
+                "exceeded quota: few-pods, requested: pods=1, used: pods={used}, limited: \
+                 pods={limit}"
+            );
+            return Err(ApiError::new(
+                403,
+                "Forbidden",
+                format!("pods \"{name}\" is forbidden: {quota}"),
+            ));
         }
         self.changes = change;
         self.objects.insert(path, object.clone());
@@ -242,11 +336,16 @@ impl Cluster {
 
     /// Changes an object, if the uid and version in the patch match.
     pub(crate) fn patch(&mut self, name: &str, patch: &Patch) -> Result<Value, ApiError> {
-        let before = self.find(name).ok_or_else(|| ApiError::not_found(name))?.clone();
+        let before = self
+            .find(name)
+            .ok_or_else(|| ApiError::not_found(name))?
+            .clone();
         let mut object = before.clone();
         match patch {
             Patch::Merge(changes) => merge(&mut object, changes),
-            Patch::Operations(operations) => operations.iter().try_for_each(|one| apply_operation(&mut object, one))?,
+            Patch::Operations(operations) => operations
+                .iter()
+                .try_for_each(|one| apply_operation(&mut object, one))?,
         }
         check_precondition("uid", &object["metadata"], &before["metadata"])?;
         check_precondition("resourceVersion", &object["metadata"], &before["metadata"])?;
@@ -256,7 +355,9 @@ impl Cluster {
         self.changes += 1;
         object["metadata"]["resourceVersion"] = json!(self.changes.to_string());
         if object["spec"] != before["spec"] {
-            let generation = before["metadata"]["generation"].as_u64().unwrap_or_default();
+            let generation = before["metadata"]["generation"]
+                .as_u64()
+                .unwrap_or_default();
             object["metadata"]["generation"] = json!(generation + 1);
         }
         if is_terminating(&object) && !self.remains(&object) {
@@ -267,30 +368,41 @@ impl Cluster {
         Ok(object)
     }
 
-    /// Whether a deleted object remains: until its finalizers are removed, and a pod until its kubelet has stopped it, and a PVC while it is mounted.
+    /// Whether a deleted object remains: until its finalizers are removed, and a pod until its
+    /// kubelet has stopped it, and a PVC while it is mounted.
     fn remains(&self, object: &Value) -> bool {
         let is_mounted = object["kind"] == "PersistentVolumeClaim"
             && self.has_scheduler
             && self.is_mounted(super::controllers::name_of(object));
         has_finalizers(object)
             || is_mounted
-            || object["spec"]["nodeName"].as_str().is_some_and(|node| self.is_off(node))
+            || object["spec"]["nodeName"]
+                .as_str()
+                .is_some_and(|node| self.is_off(node))
     }
 
-    /// Removes a deleted object from its dependents, as the garbage collector does for `--cascade=orphan`.
+    /// Removes a deleted object from its dependents, as the garbage collector does for
+    /// `--cascade=orphan`.
     pub(crate) fn orphan(&mut self, owner: &Value) {
-        let dependents = self
-            .objects
-            .iter()
-            .filter(|(_, one)| one["metadata"]["ownerReferences"][0]["uid"] == owner["metadata"]["uid"]);
+        let dependents = self.objects.iter().filter(|(_, one)| {
+            one["metadata"]["ownerReferences"][0]["uid"] == owner["metadata"]["uid"]
+        });
         for name in dependents.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.change(&name, json!({"metadata": {"ownerReferences": null}}));
         }
     }
 
     /// Deletes an object, if the preconditions match. If it remains, it is terminating.
-    pub(crate) fn delete(&mut self, name: &str, preconditions: &Value, grace_seconds: i64) -> Result<Value, ApiError> {
-        let mut object = self.find(name).ok_or_else(|| ApiError::not_found(name))?.clone();
+    pub(crate) fn delete(
+        &mut self,
+        name: &str,
+        preconditions: &Value,
+        grace_seconds: i64,
+    ) -> Result<Value, ApiError> {
+        let mut object = self
+            .find(name)
+            .ok_or_else(|| ApiError::not_found(name))?
+            .clone();
         check_precondition("uid", preconditions, &object["metadata"])?;
         check_precondition("resourceVersion", preconditions, &object["metadata"])?;
         if !self.remains(&object) || grace_seconds == 0 && !has_finalizers(&object) {
@@ -327,7 +439,9 @@ pub(crate) fn merge(value: &mut Value, change: &Value) {
 
 /// Applies one operation of a JSON patch (RFC 6902).
 fn apply_operation(object: &mut Value, operation: &Value) -> Result<(), ApiError> {
-    let target = operation["path"].as_str().and_then(|path| object.pointer_mut(path));
+    let target = operation["path"]
+        .as_str()
+        .and_then(|path| object.pointer_mut(path));
     let done = match (operation["op"].as_str(), target) {
         (Some("test"), Some(found)) => *found == operation["value"],
         (Some("replace"), Some(found)) => {
@@ -336,11 +450,19 @@ fn apply_operation(object: &mut Value, operation: &Value) -> Result<(), ApiError
         }
         _ => false,
     };
-    let message = || format!("the server rejected our request due to an error in our request: {operation}");
-    if done { Ok(()) } else { Err(ApiError::new(422, "Invalid", message())) }
+    let message =
+        || format!("the server rejected our request due to an error in our request: {operation}");
+    if done {
+        Ok(())
+    } else {
+        Err(ApiError::new(422, "Invalid", message()))
+    }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the program compares it with the clock of this machine")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the program compares it with the clock of this machine"
+)]
 fn deletion_timestamp(grace_seconds: i64) -> String {
     let end = Timestamp::now() + jiff::SignedDuration::from_secs(grace_seconds);
     end.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
@@ -351,10 +473,13 @@ pub(crate) fn is_terminating(object: &Value) -> bool {
 }
 
 fn has_finalizers(object: &Value) -> bool {
-    object["metadata"]["finalizers"].as_array().is_some_and(|finalizers| !finalizers.is_empty())
+    object["metadata"]["finalizers"]
+        .as_array()
+        .is_some_and(|finalizers| !finalizers.is_empty())
 }
 
-/// Refuses a request with another uid or version than the object's. The program distinguishes the two by these messages.
+/// Refuses a request with another uid or version than the object's. The program distinguishes the
+/// two by these messages.
 fn check_precondition(field: &str, expected: &Value, found: &Value) -> Result<(), ApiError> {
     let (expected, found) = (&expected[field], &found[field]);
     if expected.is_null() || expected == found {
@@ -363,7 +488,9 @@ fn check_precondition(field: &str, expected: &Value, found: &Value) -> Result<()
     let message = if field == "uid" {
         format!("Precondition failed: UID in precondition: {expected}, UID in object meta: {found}")
     } else {
-        "the object has been modified; please apply your changes to the latest version and try again".to_owned()
+        "the object has been modified; please apply your changes to the latest version and try \
+         again"
+            .to_owned()
     };
     Err(ApiError::new(409, "Conflict", message))
 }

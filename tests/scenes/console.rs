@@ -9,17 +9,31 @@ use crate::scene::Scene;
 /// Runs `exec` with a kubectl that prints its arguments, and exits with 3.
 fn exec(scene: &Scene, arguments: &str) -> Output {
     let fake = r#"mkdir -p fake; printf '#!/bin/sh\nprintf "%%s " "$@"; exit 3' >fake/kubectl; chmod +x fake/*"#;
-    scene.shell(&format!("{fake}; PATH=$PWD/fake:$PATH kubectl-stateful exec -n shop {arguments}"))
+    scene.shell(&format!(
+        "{fake}; PATH=$PWD/fake:$PATH kubectl-stateful exec -n shop {arguments}"
+    ))
 }
 
 #[test]
 fn kubectl_gets_the_member_the_identity_and_the_command() {
     let scene = postgres();
     let output = exec(&scene, "db --as ann --as-group dba -- pg_dump -n public").expect_exit(3);
-    assert!(output.stdout.starts_with("exec --stdin --as=ann --as-group=dba --namespace=shop "), "{output:?}");
+    assert!(
+        output
+            .stdout
+            .starts_with("exec --stdin --as=ann --as-group=dba --namespace=shop "),
+        "{output:?}"
+    );
     assert!(output.stdout.ends_with(" pg_dump -n public "), "{output:?}");
-    assert!(output.contains("pod/db-0 -- sh -c") && output.contains("db-0 (primary) in namespace shop"), "{output:?}");
-    assert!(exec(&scene, "db --replica").expect_exit(3).contains("(replica)"));
+    assert!(
+        output.contains("pod/db-0 -- sh -c") && output.contains("db-0 (primary) in namespace shop"),
+        "{output:?}"
+    );
+    assert!(
+        exec(&scene, "db --replica")
+            .expect_exit(3)
+            .contains("(replica)")
+    );
     assert!(exec(&scene, "db-2").expect_exit(3).contains("pod/db-2 -- "));
     exec(&scene, "db-2 --replica").expect_exit(2);
 }
@@ -28,12 +42,27 @@ fn kubectl_gets_the_member_the_identity_and_the_command() {
 fn no_primary_is_guessed() {
     let scene = postgres();
     scene.exec(|_, _| fails("psql: error: Connection refused"));
-    assert!(exec(&scene, "db --as ann --as-group dba").contains("status db -n shop --as ann --as-group dba`"));
-    assert!(exec(&scene, "db").expect_exit(4).contains("no known primary"));
-    assert!(exec(&scene, "db --replica").expect_exit(4).contains("no working replica"));
+    assert!(
+        exec(&scene, "db --as ann --as-group dba")
+            .contains("status db -n shop --as ann --as-group dba`")
+    );
+    assert!(
+        exec(&scene, "db")
+            .expect_exit(4)
+            .contains("no known primary")
+    );
+    assert!(
+        exec(&scene, "db --replica")
+            .expect_exit(4)
+            .contains("no working replica")
+    );
     assert!(exec(&scene, "db-1").expect_exit(3).contains("role unknown"));
     scene.exec(|_, _| prints(recorded("postgres/17/promote-db-0.json")));
-    assert!(exec(&scene, "db").expect_exit(4).contains("several primaries"));
+    assert!(
+        exec(&scene, "db")
+            .expect_exit(4)
+            .contains("several primaries")
+    );
 }
 
 #[test]
@@ -41,5 +70,10 @@ fn an_unknown_engine_needs_a_command_which_runs_without_a_shell() {
     let scene = Scene::in_namespace("shop");
     scene.add_stateful_set("q", "busybox:1.37", 1);
     assert!(exec(&scene, "q").expect_exit(2).contains("-- COMMAND"));
-    assert!(exec(&scene, "q -- ls /").expect_exit(3).stdout.ends_with("pod/q-0 -- ls / "));
+    assert!(
+        exec(&scene, "q -- ls /")
+            .expect_exit(3)
+            .stdout
+            .ends_with("pod/q-0 -- ls / ")
+    );
 }

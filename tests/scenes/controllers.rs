@@ -1,13 +1,15 @@
 //! The controllers of a scene. They act immediately, and do only this:
 //!
-//! - Each ordinal of a StatefulSet has a ready pod and the PVCs of its templates (`volumes.rs`). Pods above `spec.replicas` are deleted;
-//!   PVCs are kept. A deleted pod is recreated with a new uid and the update revision. A pod without a controller is adopted.
+//! - Each ordinal of a StatefulSet has a ready pod and the PVCs of its templates (`volumes.rs`).
+//!   Pods above `spec.replicas` are deleted; PVCs are kept. A deleted pod is recreated with a new
+//!   uid and the update revision. A pod without a controller is adopted.
 //! - If a `ControllerRevision` has the template of its StatefulSet, it is the update revision.
 //! - Pods run on the nodes in turn (`nodes.rs`).
 //! - A Service with a selector has an EndpointSlice with its pods.
 //! - A PDB counts its ready pods and the allowed disruptions.
 //!
-//! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it (`scheduler.rs`).
+//! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it
+//! (`scheduler.rs`).
 
 use serde_json::{Value, json};
 
@@ -48,8 +50,13 @@ impl Cluster {
             }
         }
         if self.helper_log.is_some() {
-            for pod in self.names("pods", |pod| is_helper(pod) && pod["status"]["phase"] != "Running") {
-                self.change(&format!("pods/{pod}"), json!({"status": {"phase": "Running"}}));
+            for pod in self.names("pods", |pod| {
+                is_helper(pod) && pod["status"]["phase"] != "Running"
+            }) {
+                self.change(
+                    &format!("pods/{pod}"),
+                    json!({"status": {"phase": "Running"}}),
+                );
             }
         }
         self.expand_volumes();
@@ -60,12 +67,19 @@ impl Cluster {
             }
             self.reconcile_status(set);
         }
-        let pdbs: Vec<Value> = self.all("poddisruptionbudgets").into_iter().cloned().collect();
+        let pdbs: Vec<Value> = self
+            .all("poddisruptionbudgets")
+            .into_iter()
+            .cloned()
+            .collect();
         for pdb in &pdbs {
             self.reconcile_pdb(pdb, &sets);
         }
         let services: Vec<Value> = self.all("services").into_iter().cloned().collect();
-        for service in services.iter().filter(|service| service["spec"]["selector"].is_object()) {
+        for service in services
+            .iter()
+            .filter(|service| service["spec"]["selector"].is_object())
+        {
             self.reconcile_endpoints(service);
         }
     }
@@ -78,10 +92,15 @@ impl Cluster {
 
     fn reconcile_pods(&mut self, set: &Value) {
         let name = name_of(set);
-        let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
+        let first = set["spec"]["ordinals"]["start"]
+            .as_u64()
+            .unwrap_or_default();
         let desired = first..first + set["spec"]["replicas"].as_u64().unwrap_or(1);
         for pod in self.pods_of(set) {
-            let ordinal = pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok());
+            let ordinal = pod
+                .rsplit('-')
+                .next()
+                .and_then(|ordinal| ordinal.parse().ok());
             if ordinal.is_none_or(|ordinal| !desired.contains(&ordinal)) {
                 self.remove(&format!("pods/{pod}"));
             }
@@ -89,16 +108,22 @@ impl Cluster {
         for ordinal in desired {
             let pod = format!("{name}-{ordinal}");
             let path = format!("pods/{pod}");
-            let is_pending = self.find(&path).is_none_or(|pod| pod["status"]["phase"] == "Pending");
+            let is_pending = self
+                .find(&path)
+                .is_none_or(|pod| pod["status"]["phase"] == "Pending");
             if self.has_scheduler && is_pending && !self.ensure_pending_pvcs(set, &pod) {
                 continue;
             }
             match self.find(&path).map(|pod| &pod["metadata"]) {
                 None => self.make_pod(set, &pod, ordinal),
                 Some(pod)
-                    if pod["ownerReferences"].is_null() && has_labels(pod, &set["spec"]["selector"]["matchLabels"]) =>
+                    if pod["ownerReferences"].is_null()
+                        && has_labels(pod, &set["spec"]["selector"]["matchLabels"]) =>
                 {
-                    self.change(&path, json!({"metadata": {"ownerReferences": [controller(set)]}}));
+                    self.change(
+                        &path,
+                        json!({"metadata": {"ownerReferences": [controller(set)]}}),
+                    );
                 }
                 _ => {}
             }
@@ -106,7 +131,9 @@ impl Cluster {
     }
 
     fn pods_of(&self, set: &Value) -> Vec<String> {
-        self.names("pods", |pod| pod["metadata"]["ownerReferences"][0] == controller(set))
+        self.names("pods", |pod| {
+            pod["metadata"]["ownerReferences"][0] == controller(set)
+        })
     }
 
     /// Returns the sorted names of some objects of a resource.
@@ -127,34 +154,57 @@ impl Cluster {
 
     fn make_pod(&mut self, set: &Value, name: &str, ordinal: u64) {
         let template = &set["spec"]["template"];
-        let turn = if self.spreads_pods { self.all("pods").len() as u64 } else { ordinal };
+        let turn = if self.spreads_pods {
+            self.all("pods").len() as u64
+        } else {
+            ordinal
+        };
         let node = self.node_of(turn);
         let mut spec = template["spec"].clone();
         let mut volumes = spec["volumes"].as_array().cloned().unwrap_or_default();
-        for desired in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
+        for desired in set["spec"]["volumeClaimTemplates"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
             let pvc = format!("{}-{name}", name_of(desired));
             self.make_pvc(set, desired, &pvc, &node);
-            volumes.push(json!({"name": name_of(desired), "persistentVolumeClaim": {"claimName": pvc}}));
+            volumes.push(
+                json!({"name": name_of(desired), "persistentVolumeClaim": {"claimName": pvc}}),
+            );
         }
         let mut labels = template["metadata"]["labels"].clone();
         labels[REVISION] = set["status"]["updateRevision"].clone();
         labels["statefulset.kubernetes.io/pod-name"] = json!(name);
         let running = |container: &Value| {
             json!({
-                "name": container["name"], "image": container["image"], "ready": true, "restartCount": 0,
+                "name": container["name"],
+                "image": container["image"],
+                "ready": true,
+                "restartCount": 0,
                 "state": {"running": {"startedAt": START}},
             })
         };
-        let containers: Vec<Value> = spec["containers"].as_array().into_iter().flatten().map(running).collect();
+        let containers: Vec<Value> = spec["containers"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(running)
+            .collect();
         let placement = json!({
-            "nodeName": node, "hostname": name, "subdomain": set["spec"]["serviceName"], "volumes": volumes,
+            "nodeName": node,
+            "hostname": name,
+            "subdomain": set["spec"]["serviceName"],
+            "volumes": volumes,
         });
         super::cluster::merge(&mut spec, &placement);
         let mut pod = json!({
             "metadata": {"name": name, "labels": labels, "ownerReferences": [controller(set)]},
             "spec": spec,
             "status": {
-                "phase": "Running", "podIP": format!("10.0.0.{}", turn + 1), "containerStatuses": containers,
+                "phase": "Running",
+                "podIP": format!("10.0.0.{}", turn + 1),
+                "containerStatuses": containers,
                 "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
             },
         });
@@ -163,7 +213,10 @@ impl Cluster {
             pod["status"] = json!({"phase": "Pending"});
         }
         // If a quota refuses it, the controller tries again.
-        let _ = self.create(Kind::find(|kind| kind.resource == "pods").expect("a served kind"), pod);
+        let _ = self.create(
+            Kind::find(|kind| kind.resource == "pods").expect("a served kind"),
+            pod,
+        );
     }
 
     fn reconcile_status(&mut self, set: &Value) {
@@ -172,7 +225,10 @@ impl Cluster {
         let known = self.names("controllerrevisions", has_template).pop();
         let revision = &known.map_or_else(|| set["status"]["updateRevision"].clone(), Value::from);
         let count = |is: &dyn Fn(&Value) -> bool| {
-            pods.iter().filter_map(|pod| self.find(&format!("pods/{pod}"))).filter(|pod| is(pod)).count()
+            pods.iter()
+                .filter_map(|pod| self.find(&format!("pods/{pod}")))
+                .filter(|pod| is(pod))
+                .count()
         };
         // Time does not pass, so a pod with a new revision never reaches `minReadySeconds`.
         let is_available = |pod: &Value| {
@@ -181,41 +237,72 @@ impl Cluster {
                     || pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"])
         };
         let status = json!({
-            "observedGeneration": set["metadata"]["generation"], "replicas": pods.len(), "readyReplicas": count(&is_ready),
-            "availableReplicas": count(&is_available), "updateRevision": revision,
+            "observedGeneration": set["metadata"]["generation"],
+            "replicas": pods.len(),
+            "readyReplicas": count(&is_ready),
+            "availableReplicas": count(&is_available),
+            "updateRevision": revision,
             "currentReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"]),
             "updatedReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == *revision),
         });
-        self.change(&format!("statefulsets/{}", name_of(set)), json!({"status": status}));
+        self.change(
+            &format!("statefulsets/{}", name_of(set)),
+            json!({"status": status}),
+        );
     }
 
     fn reconcile_pdb(&mut self, pdb: &Value, sets: &[Value]) {
-        let selects = |metadata: &Value| has_labels(metadata, &pdb["spec"]["selector"]["matchLabels"]);
-        let expected = sets.iter().filter(|set| selects(&set["spec"]["template"]["metadata"]));
-        let expected: u64 = expected.map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1)).sum();
-        let selected = self.all("pods").into_iter().filter(|pod| selects(&pod["metadata"]));
+        let selects =
+            |metadata: &Value| has_labels(metadata, &pdb["spec"]["selector"]["matchLabels"]);
+        let expected = sets
+            .iter()
+            .filter(|set| selects(&set["spec"]["template"]["metadata"]));
+        let expected: u64 = expected
+            .map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1))
+            .sum();
+        let selected = self
+            .all("pods")
+            .into_iter()
+            .filter(|pod| selects(&pod["metadata"]));
         let healthy = selected.filter(|pod| is_ready(pod)).count() as u64;
-        let percent = pdb["spec"]["minAvailable"].as_str().and_then(|text| text.strip_suffix('%')?.parse::<u64>().ok());
-        let min_available =
-            pdb["spec"]["minAvailable"].as_u64().or(percent.map(|percent| (expected * percent).div_ceil(100)));
+        let percent = pdb["spec"]["minAvailable"]
+            .as_str()
+            .and_then(|text| text.strip_suffix('%')?.parse::<u64>().ok());
+        let min_available = pdb["spec"]["minAvailable"]
+            .as_u64()
+            .or(percent.map(|percent| (expected * percent).div_ceil(100)));
         let max_unavailable = pdb["spec"]["maxUnavailable"].as_u64();
-        let desired =
-            min_available.or_else(|| max_unavailable.map(|max_unavailable| expected.saturating_sub(max_unavailable)));
+        let desired = min_available.or_else(|| {
+            max_unavailable.map(|max_unavailable| expected.saturating_sub(max_unavailable))
+        });
         let desired = desired.expect("a PDB with a number in minAvailable or maxUnavailable");
         let status = json!({
-            "observedGeneration": pdb["metadata"]["generation"], "expectedPods": expected, "currentHealthy": healthy,
-            "desiredHealthy": desired, "disruptionsAllowed": healthy.saturating_sub(desired),
+            "observedGeneration": pdb["metadata"]["generation"],
+            "expectedPods": expected,
+            "currentHealthy": healthy,
+            "desiredHealthy": desired,
+            "disruptionsAllowed": healthy.saturating_sub(desired),
         });
-        self.change(&format!("poddisruptionbudgets/{}", name_of(pdb)), json!({"status": status}));
+        self.change(
+            &format!("poddisruptionbudgets/{}", name_of(pdb)),
+            json!({"status": status}),
+        );
     }
 
     fn reconcile_endpoints(&mut self, service: &Value) {
         let name = name_of(service);
         let endpoint = |pod: &Value| {
             let is_published = is_ready(pod) || service["spec"]["publishNotReadyAddresses"] == true;
-            let target = json!({"kind": "Pod", "name": name_of(pod), "namespace": self.namespace, "uid": pod["metadata"]["uid"]});
+            let target = json!({
+                "kind": "Pod",
+                "name": name_of(pod),
+                "namespace": self.namespace,
+                "uid": pod["metadata"]["uid"],
+            });
             let mut endpoint = json!({
-                "addresses": [pod["status"]["podIP"]], "conditions": {"ready": is_published}, "targetRef": target,
+                "addresses": [pod["status"]["podIP"]],
+                "conditions": {"ready": is_published},
+                "targetRef": target,
                 "nodeName": pod["spec"]["nodeName"],
             });
             if pod["spec"]["subdomain"] == name {
@@ -224,7 +311,8 @@ impl Cluster {
             endpoint
         };
         let pods = self.all("pods").into_iter();
-        let selected = pods.filter(|pod| has_labels(&pod["metadata"], &service["spec"]["selector"]));
+        let selected =
+            pods.filter(|pod| has_labels(&pod["metadata"], &service["spec"]["selector"]));
         let endpoints: Vec<Value> = selected.map(endpoint).collect();
         let slice = format!("{name}-1");
         if self.find(&format!("endpointslices/{slice}")).is_none() {
@@ -232,15 +320,25 @@ impl Cluster {
                 "kubernetes.io/service-name": name,
                 "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
             });
-            self.make("endpointslices", json!({"metadata": {"name": slice, "labels": labels}, "addressType": "IPv4"}));
+            self.make(
+                "endpointslices",
+                json!({"metadata": {"name": slice, "labels": labels}, "addressType": "IPv4"}),
+            );
         }
-        self.change(&format!("endpointslices/{slice}"), json!({"endpoints": endpoints}));
+        self.change(
+            &format!("endpointslices/{slice}"),
+            json!({"endpoints": endpoints}),
+        );
     }
 
     /// Returns the PDBs that select a pod.
     pub(crate) fn pdbs_of(&self, pod: &Value) -> Vec<&Value> {
-        let selects = |pdb: &&Value| has_labels(&pod["metadata"], &pdb["spec"]["selector"]["matchLabels"]);
-        self.all("poddisruptionbudgets").into_iter().filter(selects).collect()
+        let selects =
+            |pdb: &&Value| has_labels(&pod["metadata"], &pdb["spec"]["selector"]["matchLabels"]);
+        self.all("poddisruptionbudgets")
+            .into_iter()
+            .filter(selects)
+            .collect()
     }
 
     /// Creates an object and returns it. Panics if that is refused.
@@ -252,7 +350,8 @@ impl Cluster {
     /// Changes an object as `kubectl patch --type=merge` does. Panics if that is refused.
     #[track_caller]
     pub(crate) fn change(&mut self, object: &str, merge: Value) {
-        self.patch(object, &super::cluster::Patch::Merge(merge)).expect("a valid change");
+        self.patch(object, &super::cluster::Patch::Merge(merge))
+            .expect("a valid change");
     }
 
     /// Deletes an object, if it exists.
@@ -272,18 +371,29 @@ pub(crate) fn pvcs_of(pod: &Value) -> impl Iterator<Item = &str> {
 
 fn has_labels(metadata: &Value, desired: &Value) -> bool {
     let desired = desired.as_object();
-    desired.is_some_and(|desired| desired.iter().all(|(key, value)| metadata["labels"][key] == *value))
+    desired.is_some_and(|desired| {
+        desired
+            .iter()
+            .all(|(key, value)| metadata["labels"][key] == *value)
+    })
 }
 
 /// The reference to a StatefulSet in its pods.
 pub(crate) fn controller(set: &Value) -> Value {
     let metadata = &set["metadata"];
     json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet", "name": metadata["name"], "uid": metadata["uid"], "controller": true,
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "name": metadata["name"],
+        "uid": metadata["uid"],
+        "controller": true,
     })
 }
 
 fn is_ready(pod: &Value) -> bool {
     let ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
-    !is_terminating(pod) && pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(ready))
+    !is_terminating(pod)
+        && pod["status"]["conditions"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(ready))
 }

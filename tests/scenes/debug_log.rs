@@ -13,9 +13,13 @@ const PASSWORD: &str = "password-of-the-database";
 /// PostgreSQL with a password in its pod template and in the output of every command.
 fn with_password() -> Scene {
     let scene = postgres();
-    let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].take();
+    let mut containers =
+        scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].take();
     containers[0]["env"] = json!([{"name": "POSTGRES_PASSWORD", "value": PASSWORD}]);
-    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"spec": {"containers": containers}}}}),
+    );
     let mut has_slot = true;
     scene.exec(move |cluster, call| {
         if !call.args().concat().contains("'in_recovery'") {
@@ -23,10 +27,14 @@ fn with_password() -> Scene {
             return prints(PASSWORD);
         }
         let mut server: Value =
-            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod)))
+                .unwrap();
         server["password"] = json!(PASSWORD);
         if call.pod == "db-0" && cluster.find("pods/db-2").is_none() {
-            server["standbys"].as_array_mut().unwrap().retain(|row| row["application_name"] != "db-2");
+            server["standbys"]
+                .as_array_mut()
+                .unwrap()
+                .retain(|row| row["application_name"] != "db-2");
             let slots = server["slots"].as_array_mut().unwrap();
             slots.retain(|slot| has_slot || slot["slot_name"] != "db_2");
             for slot in slots {
@@ -41,10 +49,20 @@ fn with_password() -> Scene {
 /// The lines of the log, without their durations.
 #[track_caller]
 fn log_of(scene: &Scene, args: &[&str]) -> Vec<String> {
-    let output = scene.run(&[args, &["-v", "--token", TOKEN]].concat()).expect_exit(0);
-    assert!(!output.contains(TOKEN) && !output.stdout.contains("debug:"), "{output:?}");
-    let lines = output.stderr.lines().filter_map(|line| line.strip_prefix("debug: "));
-    lines.map(|line| line.rsplit_once(" ms=").expect("a duration").0.to_owned()).collect()
+    let output = scene
+        .run(&[args, &["-v", "--token", TOKEN]].concat())
+        .expect_exit(0);
+    assert!(
+        !output.contains(TOKEN) && !output.stdout.contains("debug:"),
+        "{output:?}"
+    );
+    let lines = output
+        .stderr
+        .lines()
+        .filter_map(|line| line.strip_prefix("debug: "));
+    lines
+        .map(|line| line.rsplit_once(" ms=").expect("a duration").0.to_owned())
+        .collect()
 }
 
 #[test]
@@ -59,7 +77,10 @@ fn the_log_has_requests_commands_and_steps_and_no_secret() {
         "exec postgres.drop-slots in shop/db-0 container=postgres exit=0",
         "in shop/db-1 container=postgres exit=2",
     ] {
-        assert!(log.iter().any(|line| line.ends_with(expected)), "{expected}: {log:#?}");
+        assert!(
+            log.iter().any(|line| line.ends_with(expected)),
+            "{expected}: {log:#?}"
+        );
     }
     for line in &log {
         // Any further word could be an argument, a header, or an event of another crate.

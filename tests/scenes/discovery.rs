@@ -10,9 +10,11 @@ use super::cluster::Kind;
 pub(crate) const KIND: &str = "APIGroupDiscoveryList";
 
 /// The content type of the response.
-pub(crate) const CONTENT_TYPE: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+pub(crate) const CONTENT_TYPE: &str =
+    "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
-/// Returns the kinds of the core group (`/api`) or of all other groups (`/apis`), or the version; `None` for another path.
+/// Returns the kinds of the core group (`/api`) or of all other groups (`/apis`), or the version;
+/// `None` for another path.
 pub(crate) fn discover(path: &str) -> Option<Value> {
     let is_core = match path {
         "/api" => true,
@@ -25,7 +27,10 @@ pub(crate) fn discover(path: &str) -> Option<Value> {
     for kind in Kind::all() {
         let (group, _) = kind.group_and_version();
         if group.is_empty() == is_core {
-            groups.entry(kind.group_and_version()).or_default().push(resource(kind));
+            groups
+                .entry(kind.group_and_version())
+                .or_default()
+                .push(resource(kind));
         }
     }
     let group = |((name, version), resources): ((&str, &str), Vec<Value>)| {
@@ -33,7 +38,12 @@ pub(crate) fn discover(path: &str) -> Option<Value> {
         json!({"metadata": {"name": name}, "versions": [version]})
     };
     let items: Vec<Value> = groups.into_iter().map(group).collect();
-    Some(json!({"kind": KIND, "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items}))
+    Some(json!({
+        "kind": KIND,
+        "apiVersion": "apidiscovery.k8s.io/v2",
+        "metadata": {},
+        "items": items,
+    }))
 }
 
 fn resource(kind: &Kind) -> Value {

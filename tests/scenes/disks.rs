@@ -13,7 +13,15 @@ use crate::scene::{Scene, stateful_set};
 pub(crate) const MEMBER: &str = "db-0";
 
 /// Migrates it from node-1 to a node without members.
-pub(crate) const MIGRATE: [&str; 7] = ["migrate", MEMBER, "--to", "node-4", "--yes", "--allow", "unknown-role"];
+pub(crate) const MIGRATE: [&str; 7] = [
+    "migrate",
+    MEMBER,
+    "--to",
+    "node-4",
+    "--yes",
+    "--allow",
+    "unknown-role",
+];
 
 /// The contents of all volumes.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +39,9 @@ pub(crate) struct Disks {
 impl Cluster {
     /// The PVs of the member, if it runs.
     pub(crate) fn mounted_volumes(&self) -> Option<Vec<String>> {
-        let pod = self.find(&format!("pods/{MEMBER}")).filter(|pod| pod["status"]["phase"] == "Running")?;
+        let pod = self
+            .find(&format!("pods/{MEMBER}"))
+            .filter(|pod| pod["status"]["phase"] == "Running")?;
         let is_on = !self.is_off(pod["spec"]["nodeName"].as_str()?);
         pvcs_of(pod)
             .map(|claim| Some(name_of(self.volume_of(claim)?).to_owned()))
@@ -41,18 +51,31 @@ impl Cluster {
 
     /// Lets the member write to all its volumes, if it runs.
     pub(crate) fn write(&mut self) {
-        let Some(volumes) = self.mounted_volumes().filter(|_| self.has_scheduler) else { return };
+        let Some(volumes) = self.mounted_volumes().filter(|_| self.has_scheduler) else {
+            return;
+        };
         for volume in &volumes {
-            self.disks.data.entry(volume.clone()).or_default().push(self.disks.writes.len());
+            self.disks
+                .data
+                .entry(volume.clone())
+                .or_default()
+                .push(self.disks.writes.len());
         }
         self.disks.writes.push(volumes);
     }
 
     /// The PV that a copy pod has mounted at a path.
     fn mounted_at(&self, pod: &str, path: &str) -> Option<String> {
-        let volumes = self.find(&format!("pods/kubectl-stateful-{MEMBER}-{pod}"))?["spec"]["volumes"].as_array()?;
-        let volume = volumes.iter().find(|volume| path.rsplit('/').next() == volume["name"].as_str())?;
-        Some(name_of(self.volume_of(volume["persistentVolumeClaim"]["claimName"].as_str()?)?).to_owned())
+        let volumes =
+            self.find(&format!("pods/kubectl-stateful-{MEMBER}-{pod}"))?["spec"]["volumes"]
+                .as_array()?;
+        let volume = volumes
+            .iter()
+            .find(|volume| path.rsplit('/').next() == volume["name"].as_str())?;
+        Some(
+            name_of(self.volume_of(volume["persistentVolumeClaim"]["claimName"].as_str()?)?)
+                .to_owned(),
+        )
     }
 
     /// Answers the commands of a migration.
@@ -60,11 +83,23 @@ impl Cluster {
         let argv: Vec<&str> = call.argv.iter().map(String::as_str).collect();
         let request: Value = serde_json::from_str(&call.stdin).unwrap_or_default();
         let root = request["root"].as_str().unwrap_or_default();
-        let fingerprint =
-            |cluster: &Self| Some(cluster.disks.data.get(&cluster.mounted_at("source", root)?)?.len().to_string());
+        let fingerprint = |cluster: &Self| {
+            Some(
+                cluster
+                    .disks
+                    .data
+                    .get(&cluster.mounted_at("source", root)?)?
+                    .len()
+                    .to_string(),
+            )
+        };
         match argv[..] {
-            ["cat", "/proc/self/attr/current"] => prints("system_u:system_r:container_t:s0:c12,c34\0"),
-            ["sh", "-c", script, "kubectl-stateful", directory] if directory.starts_with("/kubectl-stateful/") => {
+            ["cat", "/proc/self/attr/current"] => {
+                prints("system_u:system_r:container_t:s0:c12,c34\0")
+            }
+            ["sh", "-c", script, "kubectl-stateful", directory]
+                if directory.starts_with("/kubectl-stateful/") =>
+            {
                 let volume = self.mounted_at("target", directory)?;
                 let data = self.disks.data.entry(volume).or_default();
                 if script.contains("rm -rf") {
@@ -73,27 +108,54 @@ impl Cluster {
                 prints(if data.is_empty() { "" } else { "/ledger\n" })
             }
             [.., "sh", "-c", script] if script.contains("test -x") => prints(""),
-            [_, "receive"] => prints(format!("{}\n", json!({"event": "listening", "version": "", "port": 1}))),
+            [_, "receive"] => prints(format!(
+                "{}\n",
+                json!({"event": "listening", "version": "", "port": 1})
+            )),
             [_, "manifest"] => {
                 let contents = kubectl_stateful_mover::event::Contents::default();
                 prints(format!(
                     "{}\n",
-                    json!({"event": "manifest", "contents": contents, "fingerprint": fingerprint(self)})
+                    json!({
+                        "event": "manifest",
+                        "contents": contents,
+                        "fingerprint": fingerprint(self),
+                    })
                 ))
             }
             [_, "send"] if request["pass"] == "final" && self.disks.is_failing => prints(format!(
                 "{}\n",
-                json!({"event": "failed", "kind": "unreadable", "message": "cannot read base/1: I/O error"})
+                json!({
+                    "event": "failed",
+                    "kind": "unreadable",
+                    "message": "cannot read base/1: I/O error",
+                })
             )),
             [_, work @ ("send" | "verify")] => {
                 if work == "send" {
-                    let data = self.disks.data.get(&self.mounted_at("source", root)?).cloned().unwrap_or_default();
-                    self.disks.data.insert(self.mounted_at("target", root)?, data);
+                    let data = self
+                        .disks
+                        .data
+                        .get(&self.mounted_at("source", root)?)
+                        .cloned()
+                        .unwrap_or_default();
+                    self.disks
+                        .data
+                        .insert(self.mounted_at("target", root)?, data);
                     self.disks.final_passes += usize::from(request["pass"] == "final");
                 }
                 let done = json!({
-                    "event": "done", "rule": "times", "filesRead": 0, "filesChanged": 0, "bytesRead": 0, "bytesSent": 0, "bytesVerified": 0,
-                    "blocksRepaired": 0, "removed": 0, "unsettled": 0, "fingerprint": fingerprint(self),
+                    "event": "done",
+                    "rule": "times",
+                    "filesRead": 0,
+                    "filesChanged": 0,
+                    "bytesRead": 0,
+                    "bytesSent": 0,
+                    "bytesVerified": 0,
+                    "blocksRepaired": 0,
+                    "removed": 0,
+                    "unsettled": 0,
+                    "fingerprint": fingerprint(self),
                     "seconds": kubectl_stateful_mover::event::Seconds::default(),
                 });
                 prints(format!("{done}\n"))
@@ -114,14 +176,21 @@ pub(crate) fn scheduled_scene(templates: &[&str]) -> Scene {
             cluster.make_node(node);
         }
     });
-    let class = json!({"metadata": {"name": "local-path"}, "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"});
+    let class = json!({
+        "metadata": {"name": "local-path"},
+        "provisioner": "rancher.io/local-path",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    });
     scene.add("storageclasses", class);
     let mut set = stateful_set("db", "busybox:1.37", 3);
     let mut spec = set["spec"]["volumeClaimTemplates"][0]["spec"].clone();
     spec["storageClassName"] = json!("local-path");
-    set["spec"]["volumeClaimTemplates"] =
-        templates.iter().map(|name| json!({"metadata": {"name": name}, "spec": spec})).collect();
-    set["spec"]["template"]["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "1"}});
+    set["spec"]["volumeClaimTemplates"] = templates
+        .iter()
+        .map(|name| json!({"metadata": {"name": name}, "spec": spec}))
+        .collect();
+    set["spec"]["template"]["spec"]["containers"][0]["resources"] =
+        json!({"requests": {"cpu": "1"}});
     scene.add("statefulsets", set);
     scene.exec(Cluster::run_command);
     scene

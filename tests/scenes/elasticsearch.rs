@@ -1,4 +1,5 @@
-//! Elasticsearch and OpenSearch: tiers, master-eligible nodes, and indices with a copy on every node.
+//! Elasticsearch and OpenSearch: tiers, master-eligible nodes, and indices with a copy on every
+//! node.
 
 use serde_json::{Value, json};
 
@@ -18,38 +19,83 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// The output of the engine's script: a name and a line of JSON for each request.
     pub(crate) fn answer(&self, pod: &str) -> String {
-        let ids: Vec<String> = self.nodes.iter().map(|(name, _)| format!("id-{name}")).collect();
-        let eligible = self.nodes.iter().zip(&ids).filter(|((_, role), _)| role.contains('m')).map(|(_, id)| id);
+        let ids: Vec<String> = self
+            .nodes
+            .iter()
+            .map(|(name, _)| format!("id-{name}"))
+            .collect();
+        let eligible = self
+            .nodes
+            .iter()
+            .zip(&ids)
+            .filter(|((_, role), _)| role.contains('m'))
+            .map(|(_, id)| id);
         let mut voters: Vec<&String> = eligible.take(3).collect();
         // The voting configuration has an odd size.
         voters.truncate(if voters.len() == 2 { 1 } else { 3 });
-        let nodes =
-            self.nodes.iter().zip(&ids).map(|((name, role), id)| json!({"id": id, "name": name, "node.role": role}));
-        let data = self.nodes.iter().filter(|(_, role)| !["m", "i", "-"].contains(role));
-        let disks = data.map(
-            |(name, _)| json!({"node": name, "disk.indices": "1000", "disk.used": "2000", "disk.total": "100000000"}),
-        );
+        let nodes = self
+            .nodes
+            .iter()
+            .zip(&ids)
+            .map(|((name, role), id)| json!({"id": id, "name": name, "node.role": role}));
+        let data = self
+            .nodes
+            .iter()
+            .filter(|(_, role)| !["m", "i", "-"].contains(role));
+        let disks = data.map(|(name, _)| {
+            json!({
+                "node": name,
+                "disk.indices": "1000",
+                "disk.used": "2000",
+                "disk.total": "100000000",
+            })
+        });
         let coordination = json!({
-            "term": 1, "last_committed_config": voters, "last_accepted_config": voters, "voting_config_exclusions": [],
+            "term": 1,
+            "last_committed_config": voters,
+            "last_accepted_config": voters,
+            "voting_config_exclusions": [],
         });
         let allocation = "cluster.routing.allocation.disk";
         let defaults = json!({
-            format!("{allocation}.threshold_enabled"): "true", format!("{allocation}.watermark.low"): "85%",
+            format!("{allocation}.threshold_enabled"): "true",
+            format!("{allocation}.watermark.low"): "85%",
             format!("{allocation}.watermark.high"): "90%",
         });
         let own = format!("id-{pod}");
         let health = json!({
-            "status": "green", "active_shards": self.shards.as_array().map(Vec::len), "relocating_shards": 0,
-            "initializing_shards": 0, "unassigned_shards": 0, "number_of_nodes": self.nodes.len(),
+            "status": "green",
+            "active_shards": self.shards.as_array().map(Vec::len),
+            "relocating_shards": 0,
+            "initializing_shards": 0,
+            "unassigned_shards": 0,
+            "number_of_nodes": self.nodes.len(),
         });
-        let indices = json!({".opendistro_security": {"settings": {"index": {"auto_expand_replicas": "0-all"}}}});
+        let indices = json!({
+            ".opendistro_security": {"settings": {"index": {"auto_expand_replicas": "0-all"}}},
+        });
         let answers = [
-            ("root", json!({"name": pod, "cluster_name": "logs", "cluster_uuid": "u", "version": self.version})),
+            (
+                "root",
+                json!({
+                    "name": pod,
+                    "cluster_name": "logs",
+                    "cluster_uuid": "u",
+                    "version": self.version,
+                }),
+            ),
             (
                 "state",
-                json!({"cluster_uuid": "u", "master_node": ids[0], "metadata": {"cluster_coordination": coordination, "indices": indices}}),
+                json!({
+                    "cluster_uuid": "u",
+                    "master_node": ids[0],
+                    "metadata": {"cluster_coordination": coordination, "indices": indices},
+                }),
             ),
-            ("stats", json!({"nodes": {own: {"name": pod, "http": {"current_open": 1}}}})),
+            (
+                "stats",
+                json!({"nodes": {own: {"name": pod, "http": {"current_open": 1}}}}),
+            ),
             ("health", health),
             ("nodes", nodes.collect()),
             ("shards", self.shards.clone()),
@@ -57,23 +103,40 @@ impl Cluster {
             ("defaults", json!({"defaults": defaults})),
             ("disks", disks.collect()),
         ];
-        let lines: Vec<String> = answers.iter().map(|(word, answer)| format!("{word} {answer}")).collect();
+        let lines: Vec<String> = answers
+            .iter()
+            .map(|(word, answer)| format!("{word} {answer}"))
+            .collect();
         lines.join("\n") + "\nend\n"
     }
 
     fn serve(self, scene: &Scene) {
-        scene.exec(move |_, call| call.args().is_empty().then(|| prints(self.answer(&call.pod)))?);
+        scene.exec(move |_, call| {
+            call.args()
+                .is_empty()
+                .then(|| prints(self.answer(&call.pod)))?
+        });
     }
 }
 
 /// A copy of a shard; `kind` is `p` (primary) or `r` (replica).
 pub(crate) fn shard(index: &str, number: u32, kind: &str, node: &str) -> Value {
-    json!({"index": index, "shard": number.to_string(), "prirep": kind, "state": "STARTED", "node": node})
+    json!({
+        "index": index,
+        "shard": number.to_string(),
+        "prirep": kind,
+        "state": "STARTED",
+        "node": node,
+    })
 }
 
 fn opensearch(nodes: u32, shards: &[Value]) -> Cluster {
     let nodes = (0..nodes).map(|at| (format!("os-{at}"), "dimr")).collect();
-    Cluster { version: json!({"number": "3.6.0", "distribution": "opensearch"}), nodes, shards: json!(shards) }
+    Cluster {
+        version: json!({"number": "3.6.0", "distribution": "opensearch"}),
+        nodes,
+        shards: json!(shards),
+    }
 }
 
 /// The tiers have nothing in common but their cluster.
@@ -81,21 +144,48 @@ fn opensearch(nodes: u32, shards: &[Value]) -> Cluster {
 fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
     const IMAGE: &str = "docker.elastic.co/elasticsearch/elasticsearch:8.19.0";
     let scene = Scene::new("es-warm", IMAGE, 2);
-    let tiers = [("es-master", 3, "m"), ("es-hot", 3, "hs"), ("es-warm", 2, "w")];
-    let nodes = tiers.iter().flat_map(|(tier, nodes, role)| (0..*nodes).map(move |at| (format!("{tier}-{at}"), *role)));
+    let tiers = [
+        ("es-master", 3, "m"),
+        ("es-hot", 3, "hs"),
+        ("es-warm", 2, "w"),
+    ];
+    let nodes = tiers
+        .iter()
+        .flat_map(|(tier, nodes, role)| (0..*nodes).map(move |at| (format!("{tier}-{at}"), *role)));
     let shards = json!([
         shard("old-2025", 0, "p", "es-warm-0"),
         shard("old-2025", 1, "p", "es-warm-1"),
         shard("new", 0, "p", "es-hot-0"),
         shard("new", 0, "r", "es-hot-1"),
     ]);
-    Cluster { version: json!({"number": "8.19.0"}), nodes: nodes.collect(), shards }.serve(&scene);
-    let down = ["scale-down", "es-warm", "--replicas", "0", "--to-zero", "--delete-pvcs"];
-    let refused = scene.run(&[&down[..], &["--dry-run"]].concat()).expect_exit(4);
-    assert!(refused.contains("no pod of statefulset/es-warm would remain"), "{refused:?}");
+    Cluster {
+        version: json!({"number": "8.19.0"}),
+        nodes: nodes.collect(),
+        shards,
+    }
+    .serve(&scene);
+    let down = [
+        "scale-down",
+        "es-warm",
+        "--replicas",
+        "0",
+        "--to-zero",
+        "--delete-pvcs",
+    ];
+    let refused = scene
+        .run(&[&down[..], &["--dry-run"]].concat())
+        .expect_exit(4);
+    assert!(
+        refused.contains("no pod of statefulset/es-warm would remain"),
+        "{refused:?}"
+    );
     scene.add_stateful_set("es-master", IMAGE, 3);
     scene.add_stateful_set("es-hot", IMAGE, 3);
-    assert!(scene.run(&["status", "es-warm"]).contains("database/es in "));
+    assert!(
+        scene
+            .run(&["status", "es-warm"])
+            .contains("database/es in ")
+    );
     for set in ["es-master", "es-hot", "es-warm"] {
         scene.patch(
             &format!("statefulsets/{set}"),
@@ -104,9 +194,16 @@ fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
     }
     let plan = scene.plan(&down);
     let excludes = |step: &&Value| {
-        step["effect"].to_string().contains("exclude") && step["effect"].to_string().contains("es-warm-0")
+        step["effect"].to_string().contains("exclude")
+            && step["effect"].to_string().contains("es-warm-0")
     };
-    let drain = steps_of(&plan).as_array().unwrap().iter().rfind(excludes).unwrap()["effect"].to_string();
+    let drain = steps_of(&plan)
+        .as_array()
+        .unwrap()
+        .iter()
+        .rfind(excludes)
+        .unwrap()["effect"]
+        .to_string();
     assert!(drain.contains("es-hot-0"), "{drain}");
 }
 
@@ -114,21 +211,44 @@ fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
 fn index_with_a_copy_on_every_node_does_not_block_a_removal() {
     let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
     // `.opendistro_security` has auto_expand_replicas 0-all.
-    let security =
-        (0..4).map(|at| shard(".opendistro_security", 0, if at == 0 { "p" } else { "r" }, &format!("os-{at}")));
+    let security = (0..4).map(|at| {
+        shard(
+            ".opendistro_security",
+            0,
+            if at == 0 { "p" } else { "r" },
+            &format!("os-{at}"),
+        )
+    });
     let logs = [shard("logs", 0, "p", "os-0"), shard("logs", 0, "r", "os-3")];
     opensearch(4, &security.chain(logs).collect::<Vec<_>>()).serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "3", "--dry-run"]);
-    assert_eq!(output.code, Some(0), "the index of the security plugin blocks every removal: {output:?}");
+    assert_eq!(
+        output.code,
+        Some(0),
+        "the index of the security plugin blocks every removal: {output:?}"
+    );
 }
 
 #[test]
 fn removal_to_two_master_eligible_nodes_is_refused() {
     let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 3);
-    let shards = [("logs2", "p", "os-0"), ("logs2", "r", "os-1"), ("logs", "p", "os-0"), ("logs", "r", "os-2")];
-    opensearch(3, &shards.map(|(index, kind, node)| shard(index, 0, kind, node))).serve(&scene);
+    let shards = [
+        ("logs2", "p", "os-0"),
+        ("logs2", "r", "os-1"),
+        ("logs", "p", "os-0"),
+        ("logs", "r", "os-2"),
+    ];
+    opensearch(
+        3,
+        &shards.map(|(index, kind, node)| shard(index, 0, kind, node)),
+    )
+    .serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "2", "--dry-run"]);
-    assert_eq!(output.code, Some(4), "a removal to two master-eligible nodes is accepted: {output:?}");
+    assert_eq!(
+        output.code,
+        Some(4),
+        "a removal to two master-eligible nodes is accepted: {output:?}"
+    );
 }
 
 #[test]
@@ -137,9 +257,21 @@ fn last_node_that_can_be_elected_is_not_removed() {
     let mut cluster = opensearch(3, &[]);
     (cluster.nodes[0].1, cluster.nodes[1].1) = ("dmv", "dmv");
     cluster.serve(&scene);
-    let output =
-        scene.run(&["scale-down", "os", "--replicas", "2", "--allow", "redundancy", "--dry-run"]).expect_exit(4);
-    assert!(output.contains("no master-eligible node would remain"), "{output:?}");
+    let output = scene
+        .run(&[
+            "scale-down",
+            "os",
+            "--replicas",
+            "2",
+            "--allow",
+            "redundancy",
+            "--dry-run",
+        ])
+        .expect_exit(4);
+    assert!(
+        output.contains("no master-eligible node would remain"),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -156,16 +288,36 @@ fn coordinating_nodes_need_no_pvc() {
         scene.status("os")
     };
     let report = with_roles("-");
-    assert!(!codes(&report).contains(&"data-without-pvc"), "{}", short(&report));
-    assert_eq!(finding(&with_roles("di"), "data-without-pvc")["severity"], "critical");
+    assert!(
+        !codes(&report).contains(&"data-without-pvc"),
+        "{}",
+        short(&report)
+    );
+    assert_eq!(
+        finding(&with_roles("di"), "data-without-pvc")["severity"],
+        "critical"
+    );
     scene.exec(|_, _| fails("connection refused"));
-    assert_eq!(finding(&scene.status("os"), "data-without-pvc")["severity"], "warning");
+    assert_eq!(
+        finding(&scene.status("os"), "data-without-pvc")["severity"],
+        "warning"
+    );
 }
 
 #[test]
 fn throttle_is_refused_instead_of_ignored() {
     let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
     opensearch(4, &[]).serve(&scene);
-    let output = scene.run(&["scale-down", "os", "--by", "1", "--throttle", "1MiB", "--dry-run"]).expect_exit(4);
+    let output = scene
+        .run(&[
+            "scale-down",
+            "os",
+            "--by",
+            "1",
+            "--throttle",
+            "1MiB",
+            "--dry-run",
+        ])
+        .expect_exit(4);
     assert!(output.contains("--throttle is not supported"), "{output:?}");
 }

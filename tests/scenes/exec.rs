@@ -31,22 +31,34 @@ impl Call {
     /// Returns the arguments of a script of the program, or the whole argv of another command.
     pub(crate) fn args(&self) -> Vec<&str> {
         let script = self.argv.iter().rposition(|arg| arg == "kubectl-stateful");
-        self.argv.iter().skip(script.map_or(0, |at| at + 1)).map(String::as_str).collect()
+        self.argv
+            .iter()
+            .skip(script.map_or(0, |at| at + 1))
+            .map(String::as_str)
+            .collect()
     }
 
     /// Whether it makes the server of an evicted pod stop cleanly.
     pub(crate) fn is_shutdown(&self) -> bool {
-        self.argv.get(2).is_some_and(|script| script.contains("stopping*) kill -INT"))
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("stopping*) kill -INT"))
     }
 
     /// Whether it prints the log file of a server.
     pub(crate) fn reads_log_file(&self) -> bool {
-        self.argv.get(2).is_some_and(|script| script.contains("${newest:-/etc/hostname}"))
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("${newest:-/etc/hostname}"))
     }
 
     /// Returns the ordinal of the pod.
     pub(crate) fn ordinal(&self) -> usize {
-        self.pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok()).expect("a pod of a StatefulSet")
+        self.pod
+            .rsplit('-')
+            .next()
+            .and_then(|ordinal| ordinal.parse().ok())
+            .expect("a pod of a StatefulSet")
     }
 }
 
@@ -60,9 +72,16 @@ pub(crate) struct Answer {
 }
 
 /// Succeeds with this output.
-#[expect(clippy::unnecessary_wraps, reason = "`None` stands for an unexpected command")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "`None` stands for an unexpected command"
+)]
 pub(crate) fn prints(stdout: impl Into<String>) -> Option<Answer> {
-    Some(Answer { status: json!({"status": "Success"}), stdout: stdout.into(), stderr: String::new() })
+    Some(Answer {
+        status: json!({"status": "Success"}),
+        stdout: stdout.into(),
+        stderr: String::new(),
+    })
 }
 
 /// Fails with exit code 1 and this output on stderr.
@@ -73,39 +92,66 @@ pub(crate) fn fails(stderr: &str) -> Option<Answer> {
 /// Ends with this exit code and this output on stderr.
 pub(crate) fn exits(code: u8, stderr: &str) -> Option<Answer> {
     if code == 0 {
-        return Some(Answer { stderr: stderr.to_owned(), ..prints("")? });
+        return Some(Answer {
+            stderr: stderr.to_owned(),
+            ..prints("")?
+        });
     }
     let status = json!({
-        "status": "Failure", "reason": "NonZeroExitCode", "message": format!("command terminated with exit code {code}"),
+        "status": "Failure",
+        "reason": "NonZeroExitCode",
+        "message": format!("command terminated with exit code {code}"),
         "details": {"causes": [{"reason": "ExitCode", "message": code.to_string()}]},
     });
-    Some(Answer { status, stdout: String::new(), stderr: stderr.to_owned() })
+    Some(Answer {
+        status,
+        stdout: String::new(),
+        stderr: stderr.to_owned(),
+    })
 }
 
 /// A script that changes something reports that it has failed.
 pub(crate) fn refuses(why: &str) -> Option<Answer> {
-    Some(Answer { stdout: format!("failed {why}\n"), ..fails("")? })
+    Some(Answer {
+        stdout: format!("failed {why}\n"),
+        ..fails("")?
+    })
 }
 
 /// The command is not started, because the API server cannot connect to the kubelet.
 pub(crate) fn unreachable(why: &str) -> Answer {
-    let message =
-        format!("Internal error occurred: error sending request: Post \"https://10.1.0.3:10250/exec\": {why}");
-    let status = json!({"status": "Failure", "reason": "InternalError", "message": message, "code": 500});
-    Answer { status, stdout: String::new(), stderr: String::new() }
+    let message = format!(
+        "Internal error occurred: error sending request: Post \"https://10.1.0.3:10250/exec\": \
+         {why}"
+    );
+    let status =
+        json!({"status": "Failure", "reason": "InternalError", "message": message, "code": 500});
+    Answer {
+        status,
+        stdout: String::new(),
+        stderr: String::new(),
+    }
 }
 
 /// Builds the output of an engine's script from its sections.
 pub(crate) fn sections<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let part = |(name, content): (&str, &str)| format!("# {name}\n{}\n", content.trim_end_matches('\n'));
+    let part =
+        |(name, content): (&str, &str)| format!("# {name}\n{}\n", content.trim_end_matches('\n'));
     parts.into_iter().map(part).collect::<String>() + "# end\n"
 }
 
-/// Restores a command whose script came on the standard input (`src/model/script.rs`). Returns it with the rest of the input.
+/// Restores a command whose script came on the standard input (`src/model/script.rs`). Returns it
+/// with the rest of the input.
 pub(crate) fn restore_command(argv: Vec<String>, stdin: String) -> (Vec<String>, String) {
-    let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else { return (argv, stdin) };
-    let mut script = script.strip_prefix("set --").expect("the arguments of a script");
-    let mut restored = ["sh", "-c", "", "kubectl-stateful"].map(str::to_owned).to_vec();
+    let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else {
+        return (argv, stdin);
+    };
+    let mut script = script
+        .strip_prefix("set --")
+        .expect("the arguments of a script");
+    let mut restored = ["sh", "-c", "", "kubectl-stateful"]
+        .map(str::to_owned)
+        .to_vec();
     while let Some(quoted) = script.strip_prefix(" '") {
         let escaped = quoted.replace(r"'\''", "\0\0\0\0");
         let end = escaped.find('\'').expect("the end of an argument");
@@ -116,7 +162,8 @@ pub(crate) fn restore_command(argv: Vec<String>, stdin: String) -> (Vec<String>,
     (restored, rest.to_owned())
 }
 
-/// Whether a script and the line that it reads, if any, or the request of a mover have arrived. The program keeps the standard input open.
+/// Whether a script and the line that it reads, if any, or the request of a mover have arrived. The
+/// program keeps the standard input open.
 fn is_complete(stdin: &[u8]) -> bool {
     let stdin = String::from_utf8_lossy(stdin);
     let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else {
@@ -131,7 +178,10 @@ fn append_result(script: &str, answer: Answer) -> Answer {
         return answer;
     }
     let value = answer.stdout.trim_end().replace('\n', " ");
-    Answer { stdout: format!("ok {value}\n"), ..answer }
+    Answer {
+        stdout: format!("ok {value}\n"),
+        ..answer
+    }
 }
 
 /// Reads until the standard input is complete or closed; `None` if the connection ends before.
@@ -153,16 +203,33 @@ async fn read_stdin(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> Option<V
 }
 
 /// Reads the standard input of a command, calls `answer` with it, and sends the result.
-pub(crate) async fn respond(upgrade: OnUpgrade, has_stdin: bool, answer: impl FnOnce(String) -> Option<Answer>) {
+pub(crate) async fn respond(
+    upgrade: OnUpgrade,
+    has_stdin: bool,
+    answer: impl FnOnce(String) -> Option<Answer>,
+) {
     // The program may have been killed.
-    let Ok(connection) = upgrade.await else { return };
-    let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, None).await;
-    let stdin = if has_stdin { read_stdin(&mut socket).await } else { Some(Vec::new()) };
+    let Ok(connection) = upgrade.await else {
+        return;
+    };
+    let mut socket =
+        WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, None).await;
+    let stdin = if has_stdin {
+        read_stdin(&mut socket).await
+    } else {
+        Some(Vec::new())
+    };
     let Some(stdin) = stdin else { return };
     let stdin = String::from_utf8_lossy(&stdin);
-    let Some(answer) = answer(stdin.clone().into_owned()) else { return };
+    let Some(answer) = answer(stdin.clone().into_owned()) else {
+        return;
+    };
     let answer = append_result(&stdin, answer);
-    for (channel, text) in [(STDOUT, answer.stdout), (STDERR, answer.stderr), (STATUS, answer.status.to_string())] {
+    for (channel, text) in [
+        (STDOUT, answer.stdout),
+        (STDERR, answer.stderr),
+        (STATUS, answer.status.to_string()),
+    ] {
         let message = [&[channel], text.as_bytes()].concat();
         if socket.send(Message::binary(message)).await.is_err() {
             return;

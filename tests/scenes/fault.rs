@@ -70,7 +70,11 @@ pub(crate) enum FaultResponse {
 impl ServerState {
     /// Injects the planned fault if it is due at this request.
     pub(crate) fn inject_fault(&mut self, request: &ApiRequest) -> Option<FaultResponse> {
-        if let Some((_, kill)) = self.kill_when.as_ref().filter(|(is_reached, _)| is_reached(&self.cluster)) {
+        if let Some((_, kill)) = self
+            .kill_when
+            .as_ref()
+            .filter(|(is_reached, _)| is_reached(&self.cluster))
+        {
             // The program may have exited.
             let _ = kill.send(());
             return Some(FaultResponse::Hang);
@@ -80,8 +84,14 @@ impl ServerState {
             planned.after -= 1;
             return None;
         }
-        let PlannedFault { fault, kill, after: _ } = self.fault.take()?;
-        if let Fault::Killed(When::BeforeResponse) | Fault::Disconnected(When::BeforeResponse) | Fault::TimedOut = fault
+        let PlannedFault {
+            fault,
+            kill,
+            after: _,
+        } = self.fault.take()?;
+        if let Fault::Killed(When::BeforeResponse)
+        | Fault::Disconnected(When::BeforeResponse)
+        | Fault::TimedOut = fault
         {
             self.answer(request);
         }
@@ -92,11 +102,20 @@ impl ServerState {
                 FaultResponse::Hang
             }
             Fault::Disconnected(_) => FaultResponse::Disconnect,
-            Fault::TimedOut => FaultResponse::Response(ApiError::new(500, "", "etcdserver: request timed out").into()),
-            Fault::Busy => FaultResponse::Response(Reply(429, json!("Too many requests, please try again later."))),
+            Fault::TimedOut => FaultResponse::Response(
+                ApiError::new(500, "", "etcdserver: request timed out").into(),
+            ),
+            Fault::Busy => FaultResponse::Response(Reply(
+                429,
+                json!("Too many requests, please try again later."),
+            )),
             Fault::Forbidden => {
                 let target = Target::of(&request.path, &self.cluster.namespace)?;
-                let lost = target.permissions(&request.method).iter().map(ToString::to_string).collect();
+                let lost = target
+                    .permissions(&request.method)
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect();
                 let before = std::mem::replace(&mut self.forbidden, lost);
                 let refused = self.answer(request);
                 self.forbidden = before;
@@ -105,7 +124,10 @@ impl ServerState {
             Fault::Modified => {
                 let Target { kind, name, .. } = Target::of(&request.path, &self.cluster.namespace)?;
                 let object = format!("{}/{}", kind.resource, name?);
-                self.cluster.change(&object, json!({"metadata": {"annotations": {"example.com/seen": "yes"}}}));
+                self.cluster.change(
+                    &object,
+                    json!({"metadata": {"annotations": {"example.com/seen": "yes"}}}),
+                );
                 return None;
             }
         })

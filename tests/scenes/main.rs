@@ -1,8 +1,9 @@
 //! The program against a fake API server.
 //!
-//! A scene proves how the program reacts to the responses of Kubernetes and of an engine: its output, refusals, requests, waits and
-//! journal. It does not prove that these responses are realistic: `tests/live` does. `controllers.rs` lists the supported behaviour of
-//! Kubernetes; a request that is not supported fails the test.
+//! A scene proves how the program reacts to the responses of Kubernetes and of an engine: its
+//! output, refusals, requests, waits and journal. It does not prove that these responses are
+//! realistic: `tests/live` does. `controllers.rs` lists the supported behaviour of Kubernetes; a
+//! request that is not supported fails the test.
 //!
 //! ```text
 //! let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);                  // a StatefulSet with 4 ready pods
@@ -15,12 +16,20 @@
 //! assert!(output.contains("done") && scene.names("pods").len() == 4);
 //! ```
 //!
-//! - Use the recorded output of real servers where it exists: `recorded("rabbitmq/4.0.5/queues-healthy.txt")`.
-//! - `scene.shell("kubectl ...")` runs the real kubectl; `scene.run_suggestion(finding)` runs the command that a finding suggests.
+//! - Use the recorded output of real servers where it exists:
+//!   `recorded("rabbitmq/4.0.5/queues-healthy.txt")`.
+//! - `scene.shell("kubectl ...")` runs the real kubectl; `scene.run_suggestion(finding)` runs the
+//!   command that a finding suggests.
 //! - The closure of `exec` can keep state between commands, and can change the cluster.
-//! - `scene.start(...)` returns while the program runs. It can then be interrupted, the cluster be changed, or the API server stop.
-//! - `scene.run_with_fault(...)` injects a fault at a change; `scene.run(&["resume", ...])` continues the run.
-#![expect(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
+//! - `scene.start(...)` returns while the program runs. It can then be interrupted, the cluster be
+//!   changed, or the API server stop.
+//! - `scene.run_with_fault(...)` injects a fault at a change; `scene.run(&["resume", ...])`
+//!   continues the run.
+#![expect(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
 mod cluster;
 mod controllers;

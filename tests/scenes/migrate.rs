@@ -1,5 +1,5 @@
-//! Migrations that copy a volume: what is found before the member stops, and which volumes survive an interruption. The numbers are those of
-//! docs/migrate-faults.md.
+//! Migrations that copy a volume: what is found before the member stops, and which volumes survive
+//! an interruption. The numbers are those of docs/migrate-faults.md.
 
 use serde_json::{Value, json};
 
@@ -23,11 +23,26 @@ fn scene() -> Scene {
 
 /// The objects that a migration changes, without their versions.
 fn objects(scene: &Scene) -> Vec<Value> {
-    let kinds = ["nodes", "persistentvolumeclaims", "persistentvolumes", "pods"];
-    let mut all: Vec<Value> =
-        scene.cluster(|cluster| kinds.iter().flat_map(|kind| cluster.all(kind)).cloned().collect());
-    for metadata in all.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
-        metadata.retain(|key, value| key != "resourceVersion" && key != "generation" && *value != json!({}));
+    let kinds = [
+        "nodes",
+        "persistentvolumeclaims",
+        "persistentvolumes",
+        "pods",
+    ];
+    let mut all: Vec<Value> = scene.cluster(|cluster| {
+        kinds
+            .iter()
+            .flat_map(|kind| cluster.all(kind))
+            .cloned()
+            .collect()
+    });
+    for metadata in all
+        .iter_mut()
+        .filter_map(|object| object["metadata"].as_object_mut())
+    {
+        metadata.retain(|key, value| {
+            key != "resourceVersion" && key != "generation" && *value != json!({})
+        });
     }
     all
 }
@@ -36,7 +51,9 @@ fn objects(scene: &Scene) -> Vec<Value> {
 fn volume(scene: &Scene) -> String {
     format!(
         "persistentvolumes/{}",
-        scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"].as_str().unwrap()
+        scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"]
+            .as_str()
+            .unwrap()
     )
 }
 
@@ -46,29 +63,43 @@ pub(crate) fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
     assert_eq!(scene.object(POD)["spec"]["nodeName"], node, "{output:?}");
     scene.cluster(|cluster| {
         let volumes = cluster.mounted_volumes().expect("a running member");
-        assert_eq!(cluster.disks.data[&volumes[0]].len(), cluster.disks.writes.len(), "{output:?}");
+        assert_eq!(
+            cluster.disks.data[&volumes[0]].len(),
+            cluster.disks.writes.len(),
+            "{output:?}"
+        );
     });
 }
 
-/// Returns what `cleanup` reports about the retained volumes. Data that may exist nowhere else needs an override.
+/// Returns what `cleanup` reports about the retained volumes. Data that may exist nowhere else
+/// needs an override.
 #[track_caller]
 fn retained(scene: &Scene) -> Output {
     let plan = scene.run(&["cleanup", "db-0", "--dry-run"]).expect_exit(0);
     let may_be_needed = plan.contains("may lack") || plan.contains("could not be read");
-    scene.copy().run(&["cleanup", "db-0", "--yes"]).expect_exit(if may_be_needed { 4 } else { 0 });
+    scene
+        .copy()
+        .run(&["cleanup", "db-0", "--yes"])
+        .expect_exit(if may_be_needed { 4 } else { 0 });
     plan
 }
 
 pub(crate) fn remove_taints_and_cordons(scene: &Scene) {
     for node in ["nodes/node-1", "nodes/node-4"] {
-        scene.patch(node, json!({"spec": {"taints": null, "unschedulable": null}}));
+        scene.patch(
+            node,
+            json!({"spec": {"taints": null, "unschedulable": null}}),
+        );
     }
 }
 
 /// Lets the member write, and then drains its node.
 fn run_and_drain(scene: &Scene, node: &str) {
     scene.cluster(Cluster::write);
-    scene.patch(&format!("nodes/{node}"), json!({"spec": {"unschedulable": true}}));
+    scene.patch(
+        &format!("nodes/{node}"),
+        json!({"spec": {"unschedulable": true}}),
+    );
     scene.cluster(|cluster| cluster.remove(POD));
 }
 
@@ -77,13 +108,15 @@ fn has_copied_last_changes(cluster: &Cluster) -> bool {
 }
 
 fn is_swapped(cluster: &Cluster) -> bool {
-    cluster
-        .volume_of("data-db-0")
-        .is_some_and(|volume| volume["metadata"]["labels"]["kubectl-stateful.io/swapped"].is_string())
+    cluster.volume_of("data-db-0").is_some_and(|volume| {
+        volume["metadata"]["labels"]["kubectl-stateful.io/swapped"].is_string()
+    })
 }
 
 fn is_on_target(cluster: &Cluster) -> bool {
-    cluster.find(POD).is_some_and(|pod| pod["spec"]["nodeName"] == "node-4")
+    cluster
+        .find(POD)
+        .is_some_and(|pod| pod["spec"]["nodeName"] == "node-4")
 }
 
 /// Runs a migration that stops before the eviction, and proves that its undo leaves nothing behind.
@@ -103,8 +136,10 @@ fn provisioner_that_does_not_respond_is_named() {
     let before = objects(&scene);
     scene.cluster(|cluster| cluster.has_scheduler = false);
     let running = scene.start(&MIGRATE);
-    running
-        .wait_for_text("rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-0 on node-4");
+    running.wait_for_text(
+        "rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-0 on \
+         node-4",
+    );
     running.interrupt().expect_exit(130);
     scene.run(&UNDO).expect_exit(0);
     assert_eq!(objects(&scene), before);
@@ -123,8 +158,13 @@ fn refused_copy_pod_is_reported_with_the_reason() {
 fn requests_that_a_webhook_denies_are_found_before_the_eviction() {
     let scene = scene();
     scene.deny(|request| request.method == "DELETE" && request.path.ends_with("/data-db-0"));
-    assert_found_in_time(&scene, "must delete pvc/data-db-0 while db-0 is down, and the API server refuses that");
-    scene.deny(|request| request.body["metadata"]["name"] == "db-0" && request.body["kind"] == "Pod");
+    assert_found_in_time(
+        &scene,
+        "must delete pvc/data-db-0 while db-0 is down, and the API server refuses that",
+    );
+    scene.deny(|request| {
+        request.body["metadata"]["name"] == "db-0" && request.body["kind"] == "Pod"
+    });
     assert_found_in_time(&scene, "must have pod/db-0 created again");
     scene.deny(|request| request.method == "PATCH" && request.path.ends_with("/pods/db-0"));
     assert_found_in_time(&scene, "must add a toleration to pod/db-0");
@@ -134,17 +174,28 @@ fn requests_that_a_webhook_denies_are_found_before_the_eviction() {
 #[test]
 fn static_volume_with_data_of_others_is_refused_and_returned_unchanged() {
     let scene = scene();
-    scene.add("persistentvolumes", local_volume("billing", "node-4", "Delete"));
+    scene.add(
+        "persistentvolumes",
+        local_volume("billing", "node-4", "Delete"),
+    );
     scene.cluster(|cluster| cluster.disks.data.insert("billing".to_owned(), vec![7]));
-    assert_found_in_time(&scene, "pv/billing, the new volume of data-db-0, is not empty: it contains /ledger");
-    assert_eq!(scene.cluster(|cluster| cluster.disks.data["billing"].clone()), [7]);
+    assert_found_in_time(
+        &scene,
+        "pv/billing, the new volume of data-db-0, is not empty: it contains /ledger",
+    );
+    assert_eq!(
+        scene.cluster(|cluster| cluster.disks.data["billing"].clone()),
+        [7]
+    );
 }
 
 /// Row 40.
 #[test]
 fn undo_does_not_delete_a_provisioned_volume_that_was_not_empty() {
     let scene = scene();
-    scene.kill_when(&MIGRATE, |cluster| cluster.volume_of("kubectl-stateful-data-db-0").is_some());
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster.volume_of("kubectl-stateful-data-db-0").is_some()
+    });
     let claim = scene.object("persistentvolumeclaims/kubectl-stateful-data-db-0");
     let name = claim["spec"]["volumeName"].as_str().unwrap();
     scene.cluster(|cluster| cluster.disks.data.insert(name.to_owned(), vec![7]));
@@ -157,21 +208,45 @@ fn undo_does_not_delete_a_provisioned_volume_that_was_not_empty() {
 #[test]
 fn undo_erases_the_copy_on_a_static_volume_and_makes_it_available_again() {
     let scene = scene();
-    scene.add("persistentvolumes", local_volume("disk", "node-4", "Retain"));
+    scene.add(
+        "persistentvolumes",
+        local_volume("disk", "node-4", "Retain"),
+    );
     let before = objects(&scene);
-    scene.kill_when(&MIGRATE, |cluster| cluster.disks.data.get("disk").is_some_and(|data| !data.is_empty()));
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster
+            .disks
+            .data
+            .get("disk")
+            .is_some_and(|data| !data.is_empty())
+    });
     scene.run(&UNDO).expect_exit(0);
-    assert_eq!((objects(&scene), scene.cluster(|cluster| cluster.disks.data["disk"].len())), (before, 0));
+    assert_eq!(
+        (
+            objects(&scene),
+            scene.cluster(|cluster| cluster.disks.data["disk"].len())
+        ),
+        (before, 0)
+    );
 }
 
 #[test]
 fn retained_data_stays_retained_on_a_static_volume() {
     let scene = scene();
-    scene.patch(&volume(&scene), json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}));
-    scene.add("persistentvolumes", local_volume("disk", "node-4", "Delete"));
+    scene.patch(
+        &volume(&scene),
+        json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}),
+    );
+    scene.add(
+        "persistentvolumes",
+        local_volume("disk", "node-4", "Delete"),
+    );
     scene.run(&MIGRATE).expect_exit(0);
     assert_eq!(volume(&scene), "persistentvolumes/disk");
-    assert_eq!(scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+    assert_eq!(
+        scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"],
+        "Retain"
+    );
 }
 
 /// Row 42.
@@ -179,11 +254,20 @@ fn retained_data_stays_retained_on_a_static_volume() {
 fn pvc_outside_the_templates_that_is_pinned_to_the_old_node_is_refused() {
     let scene = scene();
     let mount = json!([{"name": "backup", "persistentVolumeClaim": {"claimName": "backup"}}]);
-    scene.add("persistentvolumeclaims", json!({"metadata": {"name": "backup"}, "spec": {}}));
-    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"volumes": mount}}}}));
+    scene.add(
+        "persistentvolumeclaims",
+        json!({"metadata": {"name": "backup"}, "spec": {}}),
+    );
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"spec": {"volumes": mount}}}}),
+    );
     scene.cluster(|cluster| cluster.remove(POD));
     let output = scene.run(&MIGRATE).expect_exit(4);
-    assert!(output.contains("of pvc/backup, which is pinned to"), "{output:?}");
+    assert!(
+        output.contains("of pvc/backup, which is pinned to"),
+        "{output:?}"
+    );
 }
 
 /// Row 43.
@@ -191,9 +275,15 @@ fn pvc_outside_the_templates_that_is_pinned_to_the_old_node_is_refused() {
 fn pvc_that_was_expanded_during_the_copy_is_not_shrunk() {
     let scene = scene();
     scene.kill_when(&MIGRATE, |cluster| cluster.find(WRITER).is_some());
-    scene.patch("persistentvolumeclaims/data-db-0", json!({"spec": {"resources": {"requests": {"storage": "20Gi"}}}}));
+    scene.patch(
+        "persistentvolumeclaims/data-db-0",
+        json!({"spec": {"resources": {"requests": {"storage": "20Gi"}}}}),
+    );
     let output = scene.run(&RESUME).expect_exit(5);
-    assert!(output.contains("pvc/data-db-0 was expanded to 20"), "{output:?}");
+    assert!(
+        output.contains("pvc/data-db-0 was expanded to 20"),
+        "{output:?}"
+    );
     assert_runs_on(&scene, "node-1", &output);
 }
 
@@ -201,9 +291,14 @@ fn pvc_that_was_expanded_during_the_copy_is_not_shrunk() {
 #[test]
 fn reader_gets_the_selinux_level_of_the_member() {
     let scene = scene();
-    scene.kill_when(&MIGRATE, |cluster| cluster.find("pods/kubectl-stateful-db-0-source").is_some());
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster.find("pods/kubectl-stateful-db-0-source").is_some()
+    });
     let reader = scene.object("pods/kubectl-stateful-db-0-source");
-    assert_eq!(reader["spec"]["securityContext"]["seLinuxOptions"]["level"], "s0:c12,c34");
+    assert_eq!(
+        reader["spec"]["securityContext"]["seLinuxOptions"]["level"],
+        "s0:c12,c34"
+    );
 }
 
 /// Row 45.
@@ -224,7 +319,10 @@ fn pod_that_waits_for_capacity_does_not_take_the_place_of_the_member() {
     let scene = scene();
     scene.kill_when(&MIGRATE, |cluster| cluster.find(WRITER).is_some());
     let container = json!({"name": "main", "resources": {"requests": {"cpu": "1"}}});
-    scene.add("pods", json!({"metadata": {"name": "greedy"}, "spec": {"containers": [container]}}));
+    scene.add(
+        "pods",
+        json!({"metadata": {"name": "greedy"}, "spec": {"containers": [container]}}),
+    );
     let output = scene.run(&RESUME).expect_exit(0);
     assert_runs_on(&scene, "node-4", &output);
     assert!(retained(&scene).contains("on node-1) has the data of db-0 from before its migration"));
@@ -234,10 +332,16 @@ fn pod_that_waits_for_capacity_does_not_take_the_place_of_the_member() {
 #[test]
 fn member_that_cannot_be_scheduled_returns_to_its_old_volume_at_the_deadline() {
     let scene = scene();
-    scene.kill_when(&[&MIGRATE[..], &["--max-downtime", "14s"]].concat(), is_swapped);
+    scene.kill_when(
+        &[&MIGRATE[..], &["--max-downtime", "14s"]].concat(),
+        is_swapped,
+    );
     scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));
     let output = scene.run(&RESUME).expect_exit(5);
-    assert!(output.contains("the limit of --max-downtime") && output.contains("all steps were undone"), "{output:?}");
+    assert!(
+        output.contains("the limit of --max-downtime") && output.contains("all steps were undone"),
+        "{output:?}"
+    );
     assert_runs_on(&scene, "node-1", &output);
 }
 
@@ -250,7 +354,13 @@ fn resume_repeats_the_final_pass() {
         scene.cluster(|cluster| cluster.remove(&format!("leases/{lease}")));
     }
     let first = &scene.status("db")["findings"][0];
-    assert!(first["why"].as_str().unwrap().starts_with("db-0 stays down until `resume`;"), "{first}");
+    assert!(
+        first["why"]
+            .as_str()
+            .unwrap()
+            .starts_with("db-0 stays down until `resume`;"),
+        "{first}"
+    );
     remove_taints_and_cordons(&scene);
     run_and_drain(&scene, "node-1");
     let output = scene.run(&RESUME).expect_exit(0);
@@ -265,13 +375,23 @@ fn undo_needs_an_override_and_retains_a_new_volume_that_the_member_has_used() {
     let new = volume(&scene);
     run_and_drain(&scene, "node-4");
     let refused = scene.run(&UNDO).expect_exit(4);
-    assert!(refused.contains("db-0 may have written data on node-4"), "{refused:?}");
-    scene.run(&[&UNDO[..], &["--volume", "old"]].concat()).expect_exit(0);
+    assert!(
+        refused.contains("db-0 may have written data on node-4"),
+        "{refused:?}"
+    );
+    scene
+        .run(&[&UNDO[..], &["--volume", "old"]].concat())
+        .expect_exit(0);
     assert_eq!(
-        (&scene.object(POD)["spec"]["nodeName"], &scene.object(&new)["status"]["phase"]),
+        (
+            &scene.object(POD)["spec"]["nodeName"],
+            &scene.object(&new)["status"]["phase"]
+        ),
         (&json!("node-1"), &json!("Released"))
     );
-    assert!(retained(&scene).contains("on node-4) has data of db-0 that its current volume may lack"));
+    assert!(
+        retained(&scene).contains("on node-4) has data of db-0 that its current volume may lack")
+    );
 }
 
 /// Row 48.
@@ -280,13 +400,19 @@ fn member_returns_to_its_old_volume_if_the_target_fails_before_it_has_started() 
     let scene = scene();
     scene.kill_when(&MIGRATE, is_swapped);
     scene.cluster(|cluster| cluster.set_power("node-4", false));
-    scene.run(&[&RESUME[..], &["--timeout", "3s"]].concat()).expect_exit(5);
+    scene
+        .run(&[&RESUME[..], &["--timeout", "3s"]].concat())
+        .expect_exit(5);
     scene.cluster(|cluster| cluster.update_conditions("node-4"));
     assert!(scene.run(&UNDO).expect_exit(4).contains("--volume old"));
     let undo = scene.start(&[&UNDO[..], &["--volume", "old"]].concat());
-    undo.wait_for_text("if that machine is off, run `kubectl taint node node-4 node.kubernetes.io/out-of-service");
+    undo.wait_for_text(
+        "if that machine is off, run `kubectl taint node node-4 node.kubernetes.io/out-of-service",
+    );
     // As the pod garbage collector does then.
-    scene.cluster(|cluster| cluster.delete(POD, &Value::Null, 0)).unwrap();
+    scene
+        .cluster(|cluster| cluster.delete(POD, &Value::Null, 0))
+        .unwrap();
     assert_runs_on(&scene, "node-1", &undo.wait().expect_exit(0));
 }
 
@@ -309,18 +435,34 @@ fn user_decides_about_a_member_that_has_started_empty() {
     let scene = scene();
     let old = volume(&scene);
     scene.kill_when(&MIGRATE, has_copied_last_changes);
-    for object in ["pods/kubectl-stateful-db-0-source", "persistentvolumeclaims/data-db-0", POD] {
+    for object in [
+        "pods/kubectl-stateful-db-0-source",
+        "persistentvolumeclaims/data-db-0",
+        POD,
+    ] {
         scene.cluster(|cluster| cluster.remove(object));
     }
     remove_taints_and_cordons(&scene);
     let empty = volume(&scene);
-    assert!(scene.run(&UNDO).expect_exit(4).contains("another user has replaced pvc/data-db-0"));
-    scene.run(&[&UNDO[..], &["--volume", "current"]].concat()).expect_exit(0);
+    assert!(
+        scene
+            .run(&UNDO)
+            .expect_exit(4)
+            .contains("another user has replaced pvc/data-db-0")
+    );
+    scene
+        .run(&[&UNDO[..], &["--volume", "current"]].concat())
+        .expect_exit(0);
     assert_eq!(
-        (volume(&scene), &scene.object(&old)["spec"]["persistentVolumeReclaimPolicy"]),
+        (
+            volume(&scene),
+            &scene.object(&old)["spec"]["persistentVolumeReclaimPolicy"]
+        ),
         (empty, &json!("Retain"))
     );
-    assert!(retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack"));
+    assert!(
+        retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack")
+    );
 }
 
 /// Row 23.
@@ -331,11 +473,16 @@ fn read_error_keeps_the_copy_and_names_both_volumes() {
     scene.cluster(|cluster| cluster.disks.is_failing = true);
     let output = scene.run(&MIGRATE).expect_exit(5);
     let message = format!(
-        "{old} on node-1 has a read error (cannot read base/1: I/O error); the data that was copied so far is kept on pv/"
+        "{old} on node-1 has a read error (cannot read base/1: I/O error); the data that was \
+         copied so far is kept on pv/"
     );
     assert!(output.contains(&message), "{output:?}");
     assert_runs_on(&scene, "node-1", &output);
-    assert!(retained(&scene).contains("on node-4) has a copy of the data of db-0, whose own volume could not be read"));
+    assert!(
+        retained(&scene).contains(
+            "on node-4) has a copy of the data of db-0, whose own volume could not be read"
+        )
+    );
 }
 
 /// Row 50.
@@ -344,7 +491,9 @@ fn volume_of_a_run_with_the_same_id_in_another_namespace_is_not_used() {
     let scene = scene();
     scene.kill_when(&MIGRATE, has_copied_last_changes);
     let name = scene.cluster(|cluster| {
-        cluster.names("persistentvolumes", |one| one["metadata"]["labels"]["kubectl-stateful.io/run"].is_string())
+        cluster.names("persistentvolumes", |one| {
+            one["metadata"]["labels"]["kubectl-stateful.io/run"].is_string()
+        })
     });
     let mut twin = scene.object(&format!("persistentvolumes/{}", name[0]));
     twin["metadata"]["name"] = json!("twin");
@@ -362,20 +511,35 @@ fn migration_ends_although_the_old_node_was_deleted_after_the_swap() {
     scene.kill_when(&MIGRATE, is_on_target);
     scene.cluster(|cluster| cluster.remove("nodes/node-1"));
     assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
-    assert_eq!(scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"], "Delete");
+    assert_eq!(
+        scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"],
+        "Delete"
+    );
 }
 
 /// Row 53.
 #[test]
 fn undo_retains_the_copy_if_the_source_node_is_down() {
     let scene = scene();
-    scene.kill_when(&MIGRATE, |cluster| cluster.disks.data.values().filter(|data| !data.is_empty()).count() == 2);
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster
+            .disks
+            .data
+            .values()
+            .filter(|data| !data.is_empty())
+            .count()
+            == 2
+    });
     scene.cluster(|cluster| {
         cluster.set_power("node-1", false);
         cluster.update_conditions("node-1");
     });
     scene.run(&UNDO).expect_exit(0);
-    assert!(scene.run(&["status", "db"]).contains("a copy of the data of db-0, whose own volume could not be read"));
+    assert!(
+        scene
+            .run(&["status", "db"])
+            .contains("a copy of the data of db-0, whose own volume could not be read")
+    );
 }
 
 /// Row 49.
@@ -383,17 +547,25 @@ fn undo_retains_the_copy_if_the_source_node_is_down() {
 fn new_volume_survives_its_pvc_until_the_member_is_ready() {
     let scene = scene();
     scene.kill_when(&MIGRATE, |cluster| {
-        cluster
-            .all("configmaps")
-            .iter()
-            .any(|journal| journal["data"]["entries"].to_string().contains(r#"began\":{\"step\":10}"#))
+        cluster.all("configmaps").iter().any(|journal| {
+            journal["data"]["entries"]
+                .to_string()
+                .contains(r#"began\":{\"step\":10}"#)
+        })
     });
     let new = volume(&scene);
     for object in ["persistentvolumeclaims/data-db-0", POD] {
         scene.cluster(|cluster| cluster.remove(object));
     }
-    assert!(scene.run(&RESUME).expect_exit(5).contains("another user has replaced pvc/data-db-0"));
-    scene.run(&[&RESUME[..], &["--volume", "new"]].concat()).expect_exit(0);
+    assert!(
+        scene
+            .run(&RESUME)
+            .expect_exit(5)
+            .contains("another user has replaced pvc/data-db-0")
+    );
+    scene
+        .run(&[&RESUME[..], &["--volume", "new"]].concat())
+        .expect_exit(0);
     assert_eq!(volume(&scene), new);
 }
 
@@ -402,10 +574,17 @@ fn new_volume_survives_its_pvc_until_the_member_is_ready() {
 fn run_is_not_abandoned_while_its_pvc_is_terminating() {
     let scene = scene();
     scene.kill_when(&MIGRATE, |cluster| {
-        cluster.find("persistentvolumeclaims/data-db-0").is_some_and(crate::cluster::is_terminating)
+        cluster
+            .find("persistentvolumeclaims/data-db-0")
+            .is_some_and(crate::cluster::is_terminating)
     });
-    let refused = scene.run(&[&UNDO[..], &["--abandon"]].concat()).expect_exit(4);
-    assert!(refused.contains("pvc/data-db-0 is terminating, so db-0 could start with an empty volume"), "{refused:?}");
+    let refused = scene
+        .run(&[&UNDO[..], &["--abandon"]].concat())
+        .expect_exit(4);
+    assert!(
+        refused.contains("pvc/data-db-0 is terminating, so db-0 could start with an empty volume"),
+        "{refused:?}"
+    );
     assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
 }
 
@@ -416,22 +595,37 @@ fn old_volume_is_not_called_superseded_once_the_new_one_is_deleted() {
     for object in ["persistentvolumeclaims/data-db-0", POD] {
         scene.cluster(|cluster| cluster.remove(object));
     }
-    assert!(retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack"));
+    assert!(
+        retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack")
+    );
 }
 
 #[test]
 fn copy_pod_of_an_abandoned_run_is_named_and_does_not_block_the_undo() {
     let scene = scene();
-    let metadata = json!({"name": "kubectl-stateful-db-0-source", "labels": {"kubectl-stateful.io/run": "earlier"}});
-    scene.cluster(|cluster| cluster.make("pods", json!({"metadata": metadata, "spec": {"nodeName": "node-1"}})));
-    assert_found_in_time(&scene, "delete it with `kubectl delete pod/kubectl-stateful-db-0-source -n shop`");
+    let metadata = json!({
+        "name": "kubectl-stateful-db-0-source",
+        "labels": {"kubectl-stateful.io/run": "earlier"},
+    });
+    scene.cluster(|cluster| {
+        cluster.make(
+            "pods",
+            json!({"metadata": metadata, "spec": {"nodeName": "node-1"}}),
+        )
+    });
+    assert_found_in_time(
+        &scene,
+        "delete it with `kubectl delete pod/kubectl-stateful-db-0-source -n shop`",
+    );
 }
 
 /// Row 55.
 #[test]
 fn resume_copies_the_changes_of_a_running_member_before_it_is_evicted() {
     let scene = scene();
-    scene.kill_when(&MIGRATE, |cluster| cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true);
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true
+    });
     let output = scene.run(&RESUME).expect_exit(0);
     assert!(output.contains("while db-0 runs: done"), "{output:?}");
     assert_runs_on(&scene, "node-4", &output);
@@ -441,10 +635,18 @@ fn resume_copies_the_changes_of_a_running_member_before_it_is_evicted() {
 #[test]
 fn downtime_beyond_the_limit_is_reported_after_the_point_of_no_return() {
     let scene = scene();
-    scene.kill_when(&[&MIGRATE[..], &["--max-downtime", "11s"]].concat(), is_on_target);
-    scene.patch(POD, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}}));
+    scene.kill_when(
+        &[&MIGRATE[..], &["--max-downtime", "11s"]].concat(),
+        is_on_target,
+    );
+    scene.patch(
+        POD,
+        json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}}),
+    );
     let running = scene.start(&RESUME);
-    running.wait_for_text("down for more than 11 s (--max-downtime), but an undo could lose writes now");
+    running.wait_for_text(
+        "down for more than 11 s (--max-downtime), but an undo could lose writes now",
+    );
     running.interrupt().expect_exit(130);
 }
 
@@ -453,15 +655,22 @@ fn downtime_beyond_the_limit_is_reported_after_the_point_of_no_return() {
 fn pvc_that_has_lost_its_new_volume_is_bound_again() {
     let scene = scene();
     scene.kill_when(&MIGRATE, is_swapped);
-    scene.patch("persistentvolumeclaims/data-db-0", json!({"status": {"phase": "Lost"}}));
-    scene.patch(&volume(&scene), json!({"spec": {"claimRef": {"uid": null}}}));
+    scene.patch(
+        "persistentvolumeclaims/data-db-0",
+        json!({"status": {"phase": "Lost"}}),
+    );
+    scene.patch(
+        &volume(&scene),
+        json!({"spec": {"claimRef": {"uid": null}}}),
+    );
     let output = scene.run(&RESUME).expect_exit(0);
     assert_runs_on(&scene, "node-4", &output);
 }
 
 /// Row 59.
 #[test]
-fn resume_continues_the_migration_if_the_member_has_started_on_the_target_since_its_undo_was_interrupted() {
+fn resume_continues_the_migration_if_the_member_has_started_on_the_target_since_its_undo_was_interrupted()
+ {
     let scene = scene();
     scene.kill_when(&MIGRATE, is_swapped);
     scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));

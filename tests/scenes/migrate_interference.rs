@@ -1,5 +1,5 @@
-//! A migration is killed at a random request, other users change the cluster, and the run is resumed or undone. The member writes whenever
-//! it runs. In the end it must run with every write.
+//! A migration is killed at a random request, other users change the cluster, and the run is
+//! resumed or undone. The member writes whenever it runs. In the end it must run with every write.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,10 @@ impl Interference {
         match self {
             Self::RemoveTaintsAndCordons => {
                 for node in NODES {
-                    cluster.change(&format!("nodes/{node}"), json!({"spec": {"taints": null, "unschedulable": null}}));
+                    cluster.change(
+                        &format!("nodes/{node}"),
+                        json!({"spec": {"taints": null, "unschedulable": null}}),
+                    );
                 }
             }
             Self::Drain => {
@@ -60,15 +63,16 @@ impl Interference {
             }
             Self::DeletePod => cluster.remove(&pod),
             Self::DeletePvcAndPod => {
-                if cluster
-                    .volume_of("data-db-0")
-                    .is_some_and(|volume| volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain")
-                {
+                if cluster.volume_of("data-db-0").is_some_and(|volume| {
+                    volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+                }) {
                     cluster.remove("persistentvolumeclaims/data-db-0");
                     cluster.remove(&pod);
                 }
             }
-            Self::DeleteCopyPod(side) => cluster.remove(&format!("pods/kubectl-stateful-{MEMBER}-{side}")),
+            Self::DeleteCopyPod(side) => {
+                cluster.remove(&format!("pods/kubectl-stateful-{MEMBER}-{side}"))
+            }
             Self::PowerOff(node) => {
                 cluster.set_power(node, false);
                 cluster.update_conditions(node);
@@ -85,8 +89,13 @@ fn boot(cluster: &mut Cluster, node: &str) {
     if !cluster.is_off(node) {
         return;
     }
-    for pod in cluster.names("pods", |pod| pod["spec"]["nodeName"] == node && pod["spec"]["restartPolicy"] == "Never") {
-        cluster.change(&format!("pods/{pod}"), json!({"status": {"phase": "Failed"}}));
+    for pod in cluster.names("pods", |pod| {
+        pod["spec"]["nodeName"] == node && pod["spec"]["restartPolicy"] == "Never"
+    }) {
+        cluster.change(
+            &format!("pods/{pod}"),
+            json!({"status": {"phase": "Failed"}}),
+        );
     }
     cluster.set_power(node, true);
     cluster.update_conditions(node);
@@ -94,7 +103,11 @@ fn boot(cluster: &mut Cluster, node: &str) {
 
 /// The last lines of a command.
 fn progress(output: &Output) -> String {
-    let lines: Vec<&str> = output.stderr.lines().filter(|line| !line.starts_with(' ')).collect();
+    let lines: Vec<&str> = output
+        .stderr
+        .lines()
+        .filter(|line| !line.starts_with(' '))
+        .collect();
     lines[lines.len().saturating_sub(5)..].join("\n")
 }
 
@@ -118,9 +131,13 @@ impl Case {
         choices[self.random.below(choices.len())]
     }
 
-    /// Runs a command that is killed at one of its first changes, if it makes that many. Then time passes.
+    /// Runs a command that is killed at one of its first changes, if it makes that many. Then time
+    /// passes.
     fn run_and_kill(&mut self, args: &[&str], changes: usize) {
-        let (change, when) = (self.random.below(changes), self.pick(&[When::BeforeChange, When::BeforeResponse]));
+        let (change, when) = (
+            self.random.below(changes),
+            self.pick(&[When::BeforeChange, When::BeforeResponse]),
+        );
         let (output, _) = self.scene.try_with_fault(args, change, Fault::Killed(when));
         self.history.push(format!(
             "{args:?}, killed at change {change} {when:?}: {:?}\n{}",
@@ -146,24 +163,60 @@ impl Case {
     /// The arguments of the command that `status` suggests for the unfinished run.
     fn suggestion(&self) -> Option<Vec<String>> {
         let status = self.scene.status("db");
-        let finding = status["findings"].as_array()?.iter().find(|finding| finding["code"] == "unfinished-run")?;
-        if let Some(action) = finding["options"][0]["action"].as_str().filter(|action| action.contains("override")) {
-            return Some([action.split('`').nth(1)?, "db", "--yes"].map(str::to_owned).into());
+        let finding = status["findings"]
+            .as_array()?
+            .iter()
+            .find(|finding| finding["code"] == "unfinished-run")?;
+        if let Some(action) = finding["options"][0]["action"]
+            .as_str()
+            .filter(|action| action.contains("override"))
+        {
+            return Some(
+                [action.split('`').nth(1)?, "db", "--yes"]
+                    .map(str::to_owned)
+                    .into(),
+            );
         }
-        let words = finding["next"].as_str().unwrap_or("no command").split(' ').skip(2);
-        Some(words.take_while(|word| *word != "-n").map(str::to_owned).chain(["--yes".to_owned()]).collect())
+        let words = finding["next"]
+            .as_str()
+            .unwrap_or("no command")
+            .split(' ')
+            .skip(2);
+        Some(
+            words
+                .take_while(|word| *word != "-n")
+                .map(str::to_owned)
+                .chain(["--yes".to_owned()])
+                .collect(),
+        )
     }
 
-    /// Runs the command that `status` suggests. It must succeed, or name the override that `status` has announced. An undo needs only the source node.
+    /// Runs the command that `status` suggests. It must succeed, or name the override that `status`
+    /// has announced. An undo needs only the source node.
     fn follow_suggestion(&mut self) {
-        let needs_target = self.suggestion().is_some_and(|command| command != ["undo", "db", "--yes"]);
-        self.scene
-            .cluster(|cluster| NODES.iter().take(1 + usize::from(needs_target)).for_each(|node| boot(cluster, node)));
-        let Some(command) = self.suggestion() else { return };
-        let needs_override = self.scene.status("db").to_string().contains("needs an override");
+        let needs_target = self
+            .suggestion()
+            .is_some_and(|command| command != ["undo", "db", "--yes"]);
+        self.scene.cluster(|cluster| {
+            NODES
+                .iter()
+                .take(1 + usize::from(needs_target))
+                .for_each(|node| boot(cluster, node))
+        });
+        let Some(command) = self.suggestion() else {
+            return;
+        };
+        let needs_override = self
+            .scene
+            .status("db")
+            .to_string()
+            .contains("needs an override");
         let mut output = self.follow(&command);
         if needs_override {
-            let (_, named) = output.stderr.split_once(&format!("`{} --volume ", command[0])).expect("an override");
+            let (_, named) = output
+                .stderr
+                .split_once(&format!("`{} --volume ", command[0]))
+                .expect("an override");
             let check = named.split('`').next().unwrap_or_default();
             output = self.follow(&[command, vec![format!("--volume={check}")]].concat());
         }
@@ -171,16 +224,28 @@ impl Case {
     }
 
     fn follow(&mut self, command: &[String]) -> Output {
-        let output = self.scene.run(&command.iter().map(String::as_str).collect::<Vec<_>>());
-        self.history.push(format!("{command:?}, as suggested: {:?}\n{}", output.code, progress(&output)));
+        let output = self
+            .scene
+            .run(&command.iter().map(String::as_str).collect::<Vec<_>>());
+        self.history.push(format!(
+            "{command:?}, as suggested: {:?}\n{}",
+            output.code,
+            progress(&output)
+        ));
         output
     }
 
     fn assert_no_write_is_lost(&self) {
         let was_drained = self.history.iter().any(|line| line == "Drain");
         self.scene.cluster(|cluster| {
-            let ours = |object: &Value| object["metadata"]["labels"]["kubectl-stateful.io/run"].is_string();
-            let has_taint = |node: &Value| node["spec"]["taints"].as_array().is_some_and(|taints| !taints.is_empty());
+            let ours = |object: &Value| {
+                object["metadata"]["labels"]["kubectl-stateful.io/run"].is_string()
+            };
+            let has_taint = |node: &Value| {
+                node["spec"]["taints"]
+                    .as_array()
+                    .is_some_and(|taints| !taints.is_empty())
+            };
             let kinds = ["pods", "persistentvolumeclaims", "persistentvolumes"];
             let leftovers: Vec<String> = kinds
                 .iter()
@@ -202,11 +267,24 @@ impl Case {
             let contents = |volume: &String| BTreeSet::from_iter(&disks.data[volume]);
             for (index, volume) in mounted.iter().enumerate() {
                 let current = contents(volume);
-                for (write, volumes) in disks.writes.iter().enumerate().filter(|(write, _)| !current.contains(write)) {
-                    // After its PVC was deleted, the member may have started empty. What it wrote then is retained.
-                    let started_empty = volumes.iter().any(|volume| disks.data[volume].first() != Some(&0));
-                    let is_retained = cluster.find(&format!("persistentvolumes/{}", volumes[index])).is_some();
-                    assert!(started_empty && is_retained, "write {write} to {volumes:?} is not on {volume}");
+                for (write, volumes) in disks
+                    .writes
+                    .iter()
+                    .enumerate()
+                    .filter(|(write, _)| !current.contains(write))
+                {
+                    // After its PVC was deleted, the member may have started empty. What it wrote
+                    // then is retained.
+                    let started_empty = volumes
+                        .iter()
+                        .any(|volume| disks.data[volume].first() != Some(&0));
+                    let is_retained = cluster
+                        .find(&format!("persistentvolumes/{}", volumes[index]))
+                        .is_some();
+                    assert!(
+                        started_empty && is_retained,
+                        "write {write} to {volumes:?} is not on {volume}"
+                    );
                 }
             }
         });
@@ -214,9 +292,16 @@ impl Case {
 }
 
 fn run_case(seed: u64) {
-    let (templates, changes) = if seed.is_multiple_of(3) { (&["data", "logs"][..], 68) } else { (&["data"][..], 56) };
-    let mut case =
-        Case { scene: scheduled_scene(templates), random: Random::new(seed), history: vec![format!("seed {seed}")] };
+    let (templates, changes) = if seed.is_multiple_of(3) {
+        (&["data", "logs"][..], 68)
+    } else {
+        (&["data"][..], 56)
+    };
+    let mut case = Case {
+        scene: scheduled_scene(templates),
+        random: Random::new(seed),
+        history: vec![format!("seed {seed}")],
+    };
     case.run_and_kill(&MIGRATE, changes);
     case.interfere();
     // The user may not follow the suggestion, and that command may be killed as well.
@@ -229,7 +314,8 @@ fn run_case(seed: u64) {
         case.interfere();
     }
     case.follow_suggestion();
-    case.scene.cluster(|cluster| Interference::PowerOn.apply(cluster));
+    case.scene
+        .cluster(|cluster| Interference::PowerOn.apply(cluster));
     case.assert_no_write_is_lost();
 }
 

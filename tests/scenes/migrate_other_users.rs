@@ -1,4 +1,5 @@
-//! What other users do during a migration, one change at a time. The numbers are those of docs/migrate-faults.md.
+//! What other users do during a migration, one change at a time. The numbers are those of
+//! docs/migrate-faults.md.
 
 use serde_json::{Value, json};
 
@@ -29,20 +30,33 @@ fn during_the_copy(change: impl FnOnce(&mut Cluster) + Send + 'static) -> Scene 
 #[track_caller]
 fn assert_no_leftovers(scene: &Scene) {
     assert_eq!(scene.names("pods"), ["db-0", "db-1", "db-2"]);
-    assert_eq!(scene.names("persistentvolumeclaims"), ["data-db-0", "data-db-1", "data-db-2"]);
+    assert_eq!(
+        scene.names("persistentvolumeclaims"),
+        ["data-db-0", "data-db-1", "data-db-2"]
+    );
     assert!(scene.object("nodes/node-1")["spec"]["taints"][0].is_null());
-    let belongs_to_run = |volume: &Value| volume["metadata"]["labels"]["kubectl-stateful.io/run"].is_string();
-    assert_eq!(scene.cluster(|cluster| cluster.names("persistentvolumes", belongs_to_run)), [""; 0]);
+    let belongs_to_run =
+        |volume: &Value| volume["metadata"]["labels"]["kubectl-stateful.io/run"].is_string();
+    assert_eq!(
+        scene.cluster(|cluster| cluster.names("persistentvolumes", belongs_to_run)),
+        [""; 0]
+    );
 }
 
 fn is_pending(cluster: &Cluster) -> bool {
-    cluster.find(POD).is_some_and(|pod| pod["spec"]["nodeName"].is_null())
+    cluster
+        .find(POD)
+        .is_some_and(|pod| pod["spec"]["nodeName"].is_null())
 }
 
 /// Rows 7, 10 and 13.
 #[test]
 fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
-    for deleted in [&[POD][..], &[READER], &[WRITER, "persistentvolumeclaims/kubectl-stateful-data-db-0"]] {
+    for deleted in [
+        &[POD][..],
+        &[READER],
+        &[WRITER, "persistentvolumeclaims/kubectl-stateful-data-db-0"],
+    ] {
         let (sender, has_deleted) = std::sync::mpsc::channel();
         let scene = during_the_copy(move |cluster| {
             for object in deleted {
@@ -61,9 +75,15 @@ fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
 fn a_member_starts_although_the_scheduler_has_missed_the_binding_of_its_pvc() {
     let scene = during_the_copy(|cluster| cluster.missed_binding = Some(("data-db-0", None)));
     assert_runs_on(&scene, "node-4", &scene.run(&MIGRATE).expect_exit(0));
-    assert_eq!(scene.cluster(|cluster| cluster.missed_binding.clone()), None);
+    assert_eq!(
+        scene.cluster(|cluster| cluster.missed_binding.clone()),
+        None
+    );
     let annotations = &scene.object("persistentvolumeclaims/data-db-0")["metadata"]["annotations"];
-    assert!(annotations["kubectl-stateful.io/retry-binding"].is_null(), "{annotations}");
+    assert!(
+        annotations["kubectl-stateful.io/retry-binding"].is_null(),
+        "{annotations}"
+    );
     assert_no_leftovers(&scene);
 }
 
@@ -71,7 +91,8 @@ fn a_member_starts_although_the_scheduler_has_missed_the_binding_of_its_pvc() {
 #[test]
 fn a_killed_migration_is_resumed_after_the_pod_was_deleted() {
     let is_copying = |cluster: &Cluster| cluster.find(READER).and(cluster.find(WRITER)).is_some();
-    let is_before_eviction = |cluster: &Cluster| cluster.all("nodes")[0]["spec"]["taints"][0].is_object();
+    let is_before_eviction =
+        |cluster: &Cluster| cluster.all("nodes")[0]["spec"]["taints"][0].is_object();
     for is_due in [is_copying, is_before_eviction, is_pending] {
         let scene = scheduled_scene(&["data"]);
         scene.kill_when(&MIGRATE, is_due);
@@ -84,12 +105,27 @@ fn a_killed_migration_is_resumed_after_the_pod_was_deleted() {
 /// Rows 14 and 16.
 #[test]
 fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
-    let scene =
-        during_the_copy(|cluster| cluster.change("poddisruptionbudgets/db", json!({"spec": {"maxUnavailable": 0}})));
-    let spec = json!({"selector": scene.object("statefulsets/db")["spec"]["selector"], "maxUnavailable": 1});
-    scene.add("poddisruptionbudgets", json!({"metadata": {"name": "db"}, "spec": spec}));
-    let output = scene.run(&[&MIGRATE[..], &["--evict-timeout", "1s"]].concat()).expect_exit(5);
-    assert!(output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"), "{output:?}");
+    let scene = during_the_copy(|cluster| {
+        cluster.change(
+            "poddisruptionbudgets/db",
+            json!({"spec": {"maxUnavailable": 0}}),
+        )
+    });
+    let spec = json!({
+        "selector": scene.object("statefulsets/db")["spec"]["selector"],
+        "maxUnavailable": 1,
+    });
+    scene.add(
+        "poddisruptionbudgets",
+        json!({"metadata": {"name": "db"}, "spec": spec}),
+    );
+    let output = scene
+        .run(&[&MIGRATE[..], &["--evict-timeout", "1s"]].concat())
+        .expect_exit(5);
+    assert!(
+        output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"),
+        "{output:?}"
+    );
     assert_runs_on(&scene, "node-1", &output);
     assert_no_leftovers(&scene);
 }
@@ -101,7 +137,10 @@ fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
     scene.kill_when(&MIGRATE, |cluster| cluster.disks.final_passes > 0);
     remove_taints_and_cordons(&scene);
     let output = scene.run(&RESUME).expect_exit(5);
-    assert!(output.contains("may have written data there") && output.contains("all steps were undone"), "{output:?}");
+    assert!(
+        output.contains("may have written data there") && output.contains("all steps were undone"),
+        "{output:?}"
+    );
     assert_runs_on(&scene, "node-1", &output);
     assert_no_leftovers(&scene);
 }
@@ -110,7 +149,9 @@ fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
 fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
     let scene = scheduled_scene(&["data"]);
     scene.exec(|cluster, call| {
-        if cluster.find("nodes/node-1").is_some_and(|node| node["spec"]["taints"][0].is_object())
+        if cluster
+            .find("nodes/node-1")
+            .is_some_and(|node| node["spec"]["taints"][0].is_object())
             && cluster.find("statefulsets/db").is_some()
         {
             cluster.remove("statefulsets/db");
@@ -118,7 +159,10 @@ fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
         cluster.run_command(call)
     });
     let output = scene.run(&MIGRATE).expect_exit(5);
-    assert!(!output.contains("stateful resume") && !output.contains("stateful undo"), "{output:?}");
+    assert!(
+        !output.contains("stateful resume") && !output.contains("stateful undo"),
+        "{output:?}"
+    );
     let commands = output
         .stderr
         .split('`')
@@ -127,6 +171,9 @@ fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
         scene.shell(command).expect_exit(0);
     }
     for node in ["nodes/node-1", "nodes/node-4"].map(|node| scene.object(node)) {
-        assert!(node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true, "{node}\n{output:?}");
+        assert!(
+            node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true,
+            "{node}\n{output:?}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The nodes of a scene and their kubelets. If a node is off, its kubelet does not respond, and its pods stay terminating.
+//! The nodes of a scene and their kubelets. If a node is off, its kubelet does not respond, and its
+//! pods stay terminating.
 
 use serde_json::{Value, json};
 
@@ -6,14 +7,19 @@ use super::cluster::Cluster;
 use super::controllers::{START, name_of, pvcs_of};
 use super::volumes::DRIVER;
 
-/// An annotation on a node that is off. Its conditions do not show it yet: the control plane notices it after 40 s.
+/// An annotation on a node that is off. Its conditions do not show it yet: the control plane
+/// notices it after 40 s.
 const OFF: &str = "scenes/off";
 
 /// How the API server reports that it cannot connect to a kubelet.
 const NO_ROUTE: &str = "dial tcp 10.1.0.3:10250: connect: no route to host";
 
 /// The architecture of all nodes: that of this machine.
-pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") {
+    "arm64"
+} else {
+    "amd64"
+};
 
 impl Cluster {
     /// Adds a ready node in a zone of its own, with the driver of the network volumes.
@@ -22,38 +28,66 @@ impl Cluster {
             "kubernetes.io/hostname": name, "kubernetes.io/arch": ARCHITECTURE,
             "topology.kubernetes.io/zone": name.replace("node", "zone"),
         });
-        self.make("nodes", json!({"metadata": {"name": name, "labels": labels}, "spec": {}}));
+        self.make(
+            "nodes",
+            json!({"metadata": {"name": name, "labels": labels}, "spec": {}}),
+        );
         let driver = json!({"name": DRIVER, "nodeID": name});
-        self.make("csinodes", json!({"metadata": {"name": name}, "spec": {"drivers": [driver]}}));
+        self.make(
+            "csinodes",
+            json!({"metadata": {"name": name}, "spec": {"drivers": [driver]}}),
+        );
         self.update_conditions(name);
     }
 
     /// Switches a node off or on.
     pub(crate) fn set_power(&mut self, node: &str, is_on: bool) {
         let mark = if is_on { Value::Null } else { json!("true") };
-        self.change(&format!("nodes/{node}"), json!({"metadata": {"annotations": {OFF: mark}}}));
+        self.change(
+            &format!("nodes/{node}"),
+            json!({"metadata": {"annotations": {OFF: mark}}}),
+        );
     }
 
-    /// Updates the conditions of a node and its pods. The control plane does that 40 s after the last heartbeat.
+    /// Updates the conditions of a node and its pods. The control plane does that 40 s after the
+    /// last heartbeat.
     pub(crate) fn update_conditions(&mut self, node: &str) {
         let is_on = !self.is_off(node);
-        let ready = |status: &str| json!({"type": "Ready", "status": status, "lastTransitionTime": START});
+        let ready =
+            |status: &str| json!({"type": "Ready", "status": status, "lastTransitionTime": START});
         let mut condition = ready(if is_on { "True" } else { "Unknown" });
-        condition["reason"] = json!(if is_on { "KubeletReady" } else { "NodeStatusUnknown" });
-        self.change(&format!("nodes/{node}"), json!({"status": {"conditions": [condition]}}));
-        for pod in self.names("pods", |pod| pod["spec"]["nodeName"] == node && pod["status"]["phase"] != "Pending") {
+        condition["reason"] = json!(if is_on {
+            "KubeletReady"
+        } else {
+            "NodeStatusUnknown"
+        });
+        self.change(
+            &format!("nodes/{node}"),
+            json!({"status": {"conditions": [condition]}}),
+        );
+        for pod in self.names("pods", |pod| {
+            pod["spec"]["nodeName"] == node && pod["status"]["phase"] != "Pending"
+        }) {
             let condition = ready(if is_on { "True" } else { "False" });
-            self.change(&format!("pods/{pod}"), json!({"status": {"conditions": [condition]}}));
+            self.change(
+                &format!("pods/{pod}"),
+                json!({"status": {"conditions": [condition]}}),
+            );
         }
     }
 
     pub(crate) fn is_off(&self, node: &str) -> bool {
-        self.find(&format!("nodes/{node}")).is_some_and(|node| !node["metadata"]["annotations"][OFF].is_null())
+        self.find(&format!("nodes/{node}"))
+            .is_some_and(|node| !node["metadata"]["annotations"][OFF].is_null())
     }
 
     /// Connects to the kubelet of a node.
     pub(crate) fn dial(&self, node: &str) -> Result<(), &'static str> {
-        if self.is_off(node) { Err(NO_ROUTE) } else { Ok(()) }
+        if self.is_off(node) {
+            Err(NO_ROUTE)
+        } else {
+            Ok(())
+        }
     }
 
     /// The report of a node's kubelet on the volumes of its pods.
@@ -62,16 +96,24 @@ impl Cluster {
             let size = self
                 .find(&format!("persistentvolumeclaims/{pvc}"))
                 .and_then(|pvc| pvc["status"]["capacity"]["storage"].as_str());
-            let gibibytes =
-                size.and_then(|size| size.strip_suffix("Gi")?.parse::<u64>().ok()).unwrap_or_default().max(10);
+            let gibibytes = size
+                .and_then(|size| size.strip_suffix("Gi")?.parse::<u64>().ok())
+                .unwrap_or_default()
+                .max(10);
             let pvc = json!({"name": pvc, "namespace": self.namespace});
             json!({"pvcRef": pvc, "usedBytes": self.used_bytes, "capacityBytes": gibibytes << 30})
         };
         let pod = |pod: &Value| {
             let volumes: Vec<Value> = pvcs_of(pod).map(volume).collect();
-            json!({"podRef": {"name": name_of(pod), "namespace": self.namespace}, "volume": volumes})
+            json!({
+                "podRef": {"name": name_of(pod), "namespace": self.namespace},
+                "volume": volumes,
+            })
         };
-        let own = self.all("pods").into_iter().filter(|pod| pod["spec"]["nodeName"] == node);
+        let own = self
+            .all("pods")
+            .into_iter()
+            .filter(|pod| pod["spec"]["nodeName"] == node);
         json!({"pods": own.map(pod).collect::<Vec<_>>()})
     }
 }

@@ -1,7 +1,8 @@
-//! The roles of docs/rbac.md are generated from the requests of the commands, and missing permissions are reported.
+//! The roles of docs/rbac.md are generated from the requests of the commands, and missing
+//! permissions are reported.
 //!
-//! `UPDATE_RBAC=1 cargo test --test scenes permissions -- --test-threads=1` writes their rules; without it, they are compared. Repeat it if a
-//! role has changed that others build on.
+//! `UPDATE_RBAC=1 cargo test --test scenes permissions -- --test-threads=1` writes their rules;
+//! without it, they are compared. Repeat it if a role has changed that others build on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,17 +22,28 @@ const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md");
 /// Returns the permissions of some roles in docs/rbac.md.
 fn documented(names: &[&str]) -> BTreeSet<Permission> {
     let docs = std::fs::read_to_string(DOCS).unwrap();
-    let blocks = docs.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
+    let blocks = docs
+        .split("```")
+        .filter_map(|block| block.strip_prefix("yaml\n"));
     let roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).unwrap());
     let mut permissions = BTreeSet::new();
-    for role in
-        roles.filter(|role| names.iter().any(|name| role["metadata"]["name"] == format!("kubectl-stateful-{name}")))
-    {
+    for role in roles.filter(|role| {
+        names
+            .iter()
+            .any(|name| role["metadata"]["name"] == format!("kubectl-stateful-{name}"))
+    }) {
         for rule in role["rules"].as_array().unwrap() {
-            let words = |field: &str| rule[field].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
+            let words = |field: &str| {
+                rule[field]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|word| word.as_str().unwrap())
+            };
             let group = words("apiGroups").next().unwrap();
             for resource in words("resources") {
-                permissions.extend(words("verbs").map(|verb| Permission::new(verb, group, resource, "")));
+                permissions
+                    .extend(words("verbs").map(|verb| Permission::new(verb, group, resource, "")));
             }
         }
     }
@@ -41,17 +53,32 @@ fn documented(names: &[&str]) -> BTreeSet<Permission> {
 /// Writes permissions as the rules of a role: one for each API group and set of verbs.
 fn rules(permissions: &BTreeSet<Permission>) -> String {
     let mut verbs: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for Permission { verb, group, resource } in permissions {
-        verbs.entry((group.as_str(), resource.as_str())).or_default().push(verb);
+    for Permission {
+        verb,
+        group,
+        resource,
+    } in permissions
+    {
+        verbs
+            .entry((group.as_str(), resource.as_str()))
+            .or_default()
+            .push(verb);
     }
     let mut resources: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for ((group, resource), verbs) in verbs {
-        resources.entry((group, verbs.join(", "))).or_default().push(resource);
+        resources
+            .entry((group, verbs.join(", ")))
+            .or_default()
+            .push(resource);
     }
     let mut text = String::new();
     for ((group, verbs), resources) in resources {
         let resources = resources.join(", ");
-        writeln!(text, "  - apiGroups: [\"{group}\"]\n    resources: [{resources}]\n    verbs: [{verbs}]").unwrap();
+        writeln!(
+            text,
+            "  - apiGroups: [\"{group}\"]\n    resources: [{resources}]\n    verbs: [{verbs}]"
+        )
+        .unwrap();
     }
     text
 }
@@ -66,8 +93,14 @@ fn generate(name: &str, permissions: &BTreeSet<Permission>) {
 fn generate_in(path: &str, name: &str, permissions: &BTreeSet<Permission>) {
     let docs = std::fs::read_to_string(path).unwrap();
     let head = format!("name: kubectl-stateful-{name}\nrules:\n");
-    let (before, rest) = docs.split_once(&head).unwrap_or_else(|| panic!("no role {name}"));
-    let length = rest.lines().take_while(|line| line.starts_with("  ")).map(|line| line.len() + 1).sum();
+    let (before, rest) = docs
+        .split_once(&head)
+        .unwrap_or_else(|| panic!("no role {name}"));
+    let length = rest
+        .lines()
+        .take_while(|line| line.starts_with("  "))
+        .map(|line| line.len() + 1)
+        .sum();
     let (old, after) = rest.split_at(length);
     if std::env::var_os("UPDATE_RBAC").is_some() {
         std::fs::write(path, [before, &head, &rules(permissions), after].concat()).unwrap();
@@ -76,14 +109,17 @@ fn generate_in(path: &str, name: &str, permissions: &BTreeSet<Permission>) {
     }
 }
 
-/// Generates the Role `name` and the `ClusterRole` `name-cluster`, with the permissions that `others` do not grant.
+/// Generates the Role `name` and the `ClusterRole` `name-cluster`, with the permissions that
+/// `others` do not grant.
 #[track_caller]
 fn generate_both(name: &str, others: &[&str], required: &BTreeSet<Permission>) {
     let is_namespaced = |permission: &Permission| {
         Kind::find(|kind| permission.resource.split('/').next() == Some(kind.resource))
             .is_none_or(|kind| kind.is_namespaced)
     };
-    let (role, cluster_role) = (required - &documented(others)).into_iter().partition(is_namespaced);
+    let (role, cluster_role) = (required - &documented(others))
+        .into_iter()
+        .partition(is_namespaced);
     generate(name, &role);
     generate(&format!("{name}-cluster"), &cluster_role);
 }
@@ -98,7 +134,10 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
     // Logs are only read if a container crashes.
     let crashed = json!({"name": "postgres", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
-    scene.patch("pods/db-1", json!({"status": {"containerStatuses": [crashed]}}));
+    scene.patch(
+        "pods/db-1",
+        json!({"status": {"containerStatuses": [crashed]}}),
+    );
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["report", "db"]).expect_exit(0);
     generate_both("status", &[], &scene.permissions());
@@ -111,28 +150,55 @@ fn the_roles_to_apply_combine_the_documented_ones() {
     let usage = BTreeSet::from([Permission::new("get", "", "nodes/proxy", "")]);
     generate_in(file, "volume-usage", &usage);
     // `kubectl exec` reads the pod first.
-    generate_in(file, "inspect", &(&roles("status") | &BTreeSet::from([Permission::new("get", "", "pods", "")])));
-    generate_in(file, "inspect-cluster", &(&roles("status-cluster") - &usage));
+    generate_in(
+        file,
+        "inspect",
+        &(&roles("status") | &BTreeSet::from([Permission::new("get", "", "pods", "")])),
+    );
+    generate_in(
+        file,
+        "inspect-cluster",
+        &(&roles("status-cluster") - &usage),
+    );
     generate_in(
         file,
         "operate",
-        &roles("status change journal scale-down promote restart resize snapshots failover copy migrate"),
+        &roles(
+            "status change journal scale-down promote restart resize snapshots failover copy \
+             migrate",
+        ),
     );
-    let mut cluster =
-        roles("status-cluster snapshots-cluster failover-cluster copy-cluster migrate-cluster migrate-off");
+    let mut cluster = roles(
+        "status-cluster snapshots-cluster failover-cluster copy-cluster migrate-cluster \
+         migrate-off",
+    );
     // For `cleanup`, which has no role of its own.
     cluster.insert(Permission::new("delete", "", "persistentvolumes", ""));
     generate_in(file, "operate-cluster", &(&cluster - &usage));
 }
 
-const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "data-loss", "--yes"];
+const SCALE_DOWN: [&str; 7] = [
+    "scale-down",
+    "q",
+    "--replicas",
+    "2",
+    "--allow",
+    "data-loss",
+    "--yes",
+];
 
-/// Runs a change that is refused because one permission is missing, after all permissions were checked. Returns these.
+/// Runs a change that is refused because one permission is missing, after all permissions were
+/// checked. Returns these.
 #[track_caller]
 fn checked_permissions(scene: &Scene, command: &str) -> BTreeSet<Permission> {
     scene.forbid("create leases");
-    let output = scene.shell(&format!("{command} -n shop --yes")).expect_exit(7);
-    assert!(output.contains("missing permission to create leases") && scene.changes().is_empty(), "{output:?}");
+    let output = scene
+        .shell(&format!("{command} -n shop --yes"))
+        .expect_exit(7);
+    assert!(
+        output.contains("missing permission to create leases") && scene.changes().is_empty(),
+        "{output:?}"
+    );
     scene.permissions()
 }
 
@@ -144,24 +210,39 @@ fn scale_down_needs_exactly_the_documented_roles() {
     scene.exec(|_, _| prints(""));
     scene.run(&SCALE_DOWN).expect_exit(0);
     // Old journals are deleted.
-    let [journal] = &scene.names("configmaps")[..] else { panic!("one journal") };
+    let [journal] = &scene.names("configmaps")[..] else {
+        panic!("one journal")
+    };
     let id = journal.replace("kubectl-stateful.q.", "");
     let journal = scene.object(&format!("configmaps/{journal}"));
     for number in 0..10 {
         let old = format!("20250101-000000-{number:03}");
-        let metadata = json!({"name": format!("kubectl-stateful.q.{old}"), "labels": journal["metadata"]["labels"]});
-        let data: Value = serde_json::from_str(&journal["data"].to_string().replace(&id, &old)).unwrap();
+        let metadata = json!({
+            "name": format!("kubectl-stateful.q.{old}"),
+            "labels": journal["metadata"]["labels"],
+        });
+        let data: Value =
+            serde_json::from_str(&journal["data"].to_string().replace(&id, &old)).unwrap();
         scene.add("configmaps", json!({"metadata": metadata, "data": data}));
     }
     scene.run(&["undo", "q", "--yes"]).expect_exit(0);
-    scene.run(&["scale-up", "q", "--by", "1", "--yes"]).expect_exit(0);
+    scene
+        .run(&["scale-up", "q", "--by", "1", "--yes"])
+        .expect_exit(0);
     scene.run(&["history", "q"]).expect_exit(0);
     let on = |resources: &[&str]| {
-        scene.permissions().into_iter().filter(|one| resources.contains(&one.resource.as_str())).collect()
+        scene
+            .permissions()
+            .into_iter()
+            .filter(|one| resources.contains(&one.resource.as_str()))
+            .collect()
     };
     generate("journal", &on(&["configmaps", "leases"]));
     generate("scale-down", &on(&["statefulsets/scale"]));
-    generate("change", &(&scene.permissions() - &documented(&[&STATUS[..], &["journal", "scale-down"]].concat())));
+    generate(
+        "change",
+        &(&scene.permissions() - &documented(&[&STATUS[..], &["journal", "scale-down"]].concat())),
+    );
 }
 
 #[test]
@@ -170,9 +251,19 @@ fn switchovers_need_exactly_the_documented_role() {
     // Clients are routed to the primary by its name, and by a label.
     let scene = postgres();
     let selector = json!({"app": "db", "role": "primary"});
-    scene.add("services", json!({"metadata": {"name": "db-primary"}, "spec": {"selector": selector}}));
-    for (pod, role) in [("db-0", "primary"), ("db-1", "replica"), ("db-2", "replica")] {
-        scene.patch(&format!("pods/{pod}"), json!({"metadata": {"labels": {"role": role}}}));
+    scene.add(
+        "services",
+        json!({"metadata": {"name": "db-primary"}, "spec": {"selector": selector}}),
+    );
+    for (pod, role) in [
+        ("db-0", "primary"),
+        ("db-1", "replica"),
+        ("db-2", "replica"),
+    ] {
+        scene.patch(
+            &format!("pods/{pod}"),
+            json!({"metadata": {"labels": {"role": role}}}),
+        );
     }
     let required = checked_permissions(&scene, "kubectl stateful promote db --to db-1");
     generate("promote", &(&required - &documented(&CHANGE)));
@@ -194,7 +285,9 @@ fn rollouts_need_exactly_the_documented_role() {
 fn resizes_and_snapshots_need_exactly_the_documented_roles() {
     let required = |flags: &[&str]| {
         let scene = crate::resize::with_larger_revision();
-        scene.run(&[&["resize", "q", "--yes"], flags].concat()).expect_exit(0);
+        scene
+            .run(&[&["resize", "q", "--yes"], flags].concat())
+            .expect_exit(0);
         scene.permissions()
     };
     let resize = &required(&["--size", "20Gi"]) | &required(&["--memory", "2Gi"]);
@@ -214,7 +307,12 @@ fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
     scene.install_mover();
     let mut required = checked_permissions(&scene, "own/kubectl-stateful migrate db-2");
     // It is listed after the run has started.
-    required.insert(Permission::new("list", "networking.k8s.io", "networkpolicies", ""));
+    required.insert(Permission::new(
+        "list",
+        "networking.k8s.io",
+        "networkpolicies",
+        "",
+    ));
     generate_both("copy", &CHANGE, &required);
 }
 
@@ -229,7 +327,10 @@ fn network_volumes() -> Scene {
 #[test]
 #[ignore = "needs kubectl"]
 fn migration_of_network_volumes_needs_exactly_the_documented_role() {
-    let required = checked_permissions(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
+    let required = checked_permissions(
+        &network_volumes(),
+        "kubectl stateful migrate q-2 --allow unknown-role",
+    );
     generate_both("migrate", &CHANGE, &required);
 }
 
@@ -238,14 +339,23 @@ fn migration_of_network_volumes_needs_exactly_the_documented_role() {
 fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
     let scene = network_volumes();
     let heartbeat = json!({"renewTime": "2026-01-01T00:00:00.000000Z"});
-    scene.add("leases", json!({"metadata": {"name": "node-1"}, "spec": heartbeat}));
+    scene.add(
+        "leases",
+        json!({"metadata": {"name": "node-1"}, "spec": heartbeat}),
+    );
     scene.cluster(|cluster| {
         cluster.set_power("node-1", false);
         cluster.update_conditions("node-1");
     });
-    let required = checked_permissions(&scene, "kubectl stateful migrate q-2 --allow unknown-role,node-off");
+    let required = checked_permissions(
+        &scene,
+        "kubectl stateful migrate q-2 --allow unknown-role,node-off",
+    );
     let mut additional = &required - &documented(&[&CHANGE[..], &["migrate-cluster"]].concat());
-    let lists_all_pods = scene.requests().iter().any(|request| request.path == "/api/v1/pods");
+    let lists_all_pods = scene
+        .requests()
+        .iter()
+        .any(|request| request.path == "/api/v1/pods");
     additional.extend(lists_all_pods.then(|| Permission::new("list", "", "pods", "")));
     generate("migrate-off", &additional);
 }
@@ -255,7 +365,9 @@ fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
 fn failover_needs_exactly_the_documented_roles() {
     let scene = postgres();
     scene.exec(|_, call| match (call.pod.as_str(), &call.args()[..]) {
-        ("db-0", _) => fails("psql: error: connection to server on socket failed: Connection refused"),
+        ("db-0", _) => {
+            fails("psql: error: connection to server on socket failed: Connection refused")
+        }
         (pod, [_]) => prints(recorded(&format!("postgres/17/promote-{pod}.json"))),
         _ => None,
     });
@@ -270,9 +382,16 @@ fn failover_needs_exactly_the_documented_roles() {
 fn status_without_the_cluster_role_reports_what_is_unknown() {
     let scene = postgres();
     let report = scene.status("db");
-    assert!(rows(&report).iter().all(|row| row["zone"].is_string()), "{}", short(&report));
+    assert!(
+        rows(&report).iter().all(|row| row["zone"].is_string()),
+        "{}",
+        short(&report)
+    );
     let wide = scene.run(&["status", "db", "-o", "wide"]).expect_exit(0);
-    assert!(wide.contains("local-path") && wide.contains("Delete"), "{wide:?}");
+    assert!(
+        wide.contains("local-path") && wide.contains("Delete"),
+        "{wide:?}"
+    );
 
     for permission in documented(&["status-cluster"]) {
         scene.forbid(&permission.to_string());
@@ -282,17 +401,29 @@ fn status_without_the_cluster_role_reports_what_is_unknown() {
     let notes = report["findings"].as_array().unwrap();
     for resource in ["nodes", "persistentvolumes", "storageclasses"] {
         let missing = format!("list {resource}");
-        let notes = notes.iter().filter(|note| note["message"].to_string().contains(&missing)).count();
+        let notes = notes
+            .iter()
+            .filter(|note| note["message"].to_string().contains(&missing))
+            .count();
         assert_eq!(notes, 1, "{resource}: {}", short(&report));
     }
-    assert!(codes(&report).iter().all(|code| *code == "not-read"), "findings without data: {}", short(&report));
+    assert!(
+        codes(&report).iter().all(|code| *code == "not-read"),
+        "findings without data: {}",
+        short(&report)
+    );
 }
 
 #[test]
 fn status_without_permission_to_list_statefulsets() {
     let scene = postgres();
     scene.forbid("list statefulsets");
-    assert!(scene.run(&["status", "db"]).expect_exit(7).contains("forbidden: list statefulsets"));
+    assert!(
+        scene
+            .run(&["status", "db"])
+            .expect_exit(7)
+            .contains("forbidden: list statefulsets")
+    );
 }
 
 #[test]
@@ -305,13 +436,27 @@ fn no_pod_is_safe_to_stop_without_exec() {
         assert!(why.contains("forbidden: create pods/exec"), "{why}");
         assert_eq!(row["safe"]["answer"], "unknown", "{}", short(&report));
     }
-    assert_eq!(finding(&report, "not-read")["message"], "missing permission to create pods/exec: roles unknown");
-    assert!(!report.to_string().contains("--failover"), "{}", short(&report));
-    for command in [&["promote", "db"][..], &["promote", "db", "--failover"], &["restart", "db"], &["migrate", "db-1"]]
-    {
-        let output = scene.run(&[command, &["--dry-run"]].concat()).expect_exit(7);
+    assert_eq!(
+        finding(&report, "not-read")["message"],
+        "missing permission to create pods/exec: roles unknown"
+    );
+    assert!(
+        !report.to_string().contains("--failover"),
+        "{}",
+        short(&report)
+    );
+    for command in [
+        &["promote", "db"][..],
+        &["promote", "db", "--failover"],
+        &["restart", "db"],
+        &["migrate", "db-1"],
+    ] {
+        let output = scene
+            .run(&[command, &["--dry-run"]].concat())
+            .expect_exit(7);
         assert!(
-            output.contains("missing permission to create pods/exec") && !output.contains("fail over"),
+            output.contains("missing permission to create pods/exec")
+                && !output.contains("fail over"),
             "{output:?}"
         );
     }
@@ -319,22 +464,42 @@ fn no_pod_is_safe_to_stop_without_exec() {
 
 #[test]
 fn runs_without_configmaps_need_a_local_journal() {
-    for (allowed, missing) in [(&["get", "list"][..], "create configmaps, patch configmaps"), (&[], "list configmaps")]
-    {
+    for (allowed, missing) in [
+        (&["get", "list"][..], "create configmaps, patch configmaps"),
+        (&[], "list configmaps"),
+    ] {
         let scene = Scene::new("q", "busybox:1.37", 3);
-        for verb in ["get", "list", "create", "patch", "delete"].iter().filter(|verb| !allowed.contains(verb)) {
+        for verb in ["get", "list", "create", "patch", "delete"]
+            .iter()
+            .filter(|verb| !allowed.contains(verb))
+        {
             scene.forbid(&format!("{verb} configmaps"));
         }
         let refused = scene.run(&SCALE_DOWN).expect_exit(7);
-        assert!(refused.contains(missing) && refused.contains("--journal local"), "{refused:?}");
+        assert!(
+            refused.contains(missing) && refused.contains("--journal local"),
+            "{refused:?}"
+        );
         assert_eq!(scene.changes(), [] as [String; 0]);
 
         let local = ["--journal", "local"];
-        scene.run(&[&SCALE_DOWN[..], &local].concat()).expect_exit(0);
+        scene
+            .run(&[&SCALE_DOWN[..], &local].concat())
+            .expect_exit(0);
         assert_eq!(scene.names("pods").len(), 2);
-        assert!(scene.run(&[&["history", "q"][..], &local].concat()).expect_exit(0).contains("scale-down 3 -> 2"));
-        scene.run(&[&["undo", "q", "--yes"][..], &local].concat()).expect_exit(0);
-        assert_eq!((scene.names("pods").len(), scene.names("configmaps").len()), (3, 0));
+        assert!(
+            scene
+                .run(&[&["history", "q"][..], &local].concat())
+                .expect_exit(0)
+                .contains("scale-down 3 -> 2")
+        );
+        scene
+            .run(&[&["undo", "q", "--yes"][..], &local].concat())
+            .expect_exit(0);
+        assert_eq!(
+            (scene.names("pods").len(), scene.names("configmaps").len()),
+            (3, 0)
+        );
     }
 }
 
@@ -342,7 +507,12 @@ fn runs_without_configmaps_need_a_local_journal() {
 fn delete_pvcs_needs_another_permission() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     scene.forbid("delete persistentvolumeclaims");
-    let refused = scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat()).expect_exit(7);
-    assert!(refused.contains("missing permission to delete persistentvolumeclaims"), "{refused:?}");
+    let refused = scene
+        .run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat())
+        .expect_exit(7);
+    assert!(
+        refused.contains("missing permission to delete persistentvolumeclaims"),
+        "{refused:?}"
+    );
     assert_eq!(scene.changes(), [] as [String; 0]);
 }

@@ -20,15 +20,23 @@ fn type_ahead(scene: &Scene, args: &[&str], keys: &str) -> Running {
 
 #[test]
 fn only_a_line_with_y_or_yes_confirms() {
-    for (keys, code) in
-        [("not yet\r", 4), ("y\x7f\r", 4), ("yes please\r", 4), ("\r", 4), ("y\r", 0), ("n\x7fYes\r", 0)]
-    {
+    for (keys, code) in [
+        ("not yet\r", 4),
+        ("y\x7f\r", 4),
+        ("yes please\r", 4),
+        ("\r", 4),
+        ("y\r", 0),
+        ("n\x7fYes\r", 0),
+    ] {
         let scene = Scene::new("q", "busybox:1.37", 3);
         let running = scene.start_on_terminal(&SCALE_DOWN);
         running.wait_for_text("[y/N]");
         running.send_keys(keys);
         let output = running.wait().expect_exit(code);
-        assert!(output.contains("in namespace shop, context here?"), "{output:?}");
+        assert!(
+            output.contains("in namespace shop, context here?"),
+            "{output:?}"
+        );
         assert_eq!(scene.changes().is_empty(), code == 4, "{keys:?}");
     }
 }
@@ -52,7 +60,10 @@ fn a_name_must_be_typed_after_its_question() {
     running.wait_for_text("name:");
     running.send_keys("\r");
     let output = running.wait().expect_exit(4);
-    assert!(output.contains("type data-q-2 to confirm in namespace shop, context here"), "{output:?}");
+    assert!(
+        output.contains("type data-q-2 to confirm in namespace shop, context here"),
+        "{output:?}"
+    );
     assert_eq!(scene.changes(), [""; 0]);
 }
 
@@ -63,5 +74,8 @@ fn a_menu_ignores_earlier_input_and_escape_chooses_nothing() {
     running.wait_for_text("choose a candidate in namespace shop, context here");
     running.send_keys("q");
     let output = running.wait().expect_exit(4);
-    assert!(output.contains("not confirmed") && !output.contains("plan for"), "{output:?}");
+    assert!(
+        output.contains("not confirmed") && !output.contains("plan for"),
+        "{output:?}"
+    );
 }

@@ -20,11 +20,17 @@ pub(crate) struct ApiRequest {
 
 impl ApiRequest {
     pub(crate) fn new(parts: &Parts, body: &[u8]) -> Self {
-        let content_type = parts.headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+        let content_type = parts
+            .headers
+            .get(CONTENT_TYPE)
+            .and_then(|kind| kind.to_str().ok())
+            .unwrap_or_default();
         Self {
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
-            query: form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect(),
+            query: form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
+                .into_owned()
+                .collect(),
             content_type: content_type.to_owned(),
             body: serde_json::from_slice(body).unwrap_or_default(),
         }
@@ -32,11 +38,18 @@ impl ApiRequest {
 
     /// Returns all values of a parameter.
     pub(crate) fn parameters(&self, name: &str) -> Vec<String> {
-        self.query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.clone()).collect()
+        self.query
+            .iter()
+            .filter(|(key, _)| key == name)
+            .map(|(_, value)| value.clone())
+            .collect()
     }
 
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
-        self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.query
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// Whether it is a dry run.
@@ -53,7 +66,11 @@ impl ApiRequest {
     /// Parses the selectors of a list request; `None` if one is not supported.
     pub(crate) fn selection(&self) -> Option<Selection> {
         let mut selection = Selection::default();
-        let terms = |name| self.parameter(name).into_iter().flat_map(|selector| selector.split(','));
+        let terms = |name| {
+            self.parameter(name)
+                .into_iter()
+                .flat_map(|selector| selector.split(','))
+        };
         for term in terms("labelSelector") {
             if let Some(key) = term.strip_prefix('!') {
                 selection.without.push(key.to_owned());
@@ -62,12 +79,21 @@ impl ApiRequest {
             if term.contains(['!', '(', ' ']) {
                 return None;
             }
-            let (key, value) = term.split_once('=').map_or((term, None), |(key, value)| (key, Some(value)));
-            selection.labels.push((key.to_owned(), value.map(|value| value.trim_start_matches('=').to_owned())));
+            let (key, value) = term
+                .split_once('=')
+                .map_or((term, None), |(key, value)| (key, Some(value)));
+            selection.labels.push((
+                key.to_owned(),
+                value.map(|value| value.trim_start_matches('=').to_owned()),
+            ));
         }
         for term in terms("fieldSelector") {
-            let (field, value) = term.split_once('=').filter(|(field, _)| !field.ends_with('!'))?;
-            selection.fields.push((format!("/{}", field.replace('.', "/")), value.to_owned()));
+            let (field, value) = term
+                .split_once('=')
+                .filter(|(field, _)| !field.ends_with('!'))?;
+            selection
+                .fields
+                .push((format!("/{}", field.replace('.', "/")), value.to_owned()));
         }
         Some(selection)
     }
@@ -78,16 +104,20 @@ impl ApiRequest {
             "application/merge-patch+json" => Some(Patch::Merge(self.body.clone())),
             // `kubectl uncordon` and `kubectl taint` replace whole fields.
             "application/strategic-merge-patch+json"
-                if self.body["spec"]
-                    .as_object()
-                    .is_some_and(|spec| spec.keys().all(|key| ["taints", "unschedulable"].contains(&key.as_str()))) =>
+                if self.body["spec"].as_object().is_some_and(|spec| {
+                    spec.keys()
+                        .all(|key| ["taints", "unschedulable"].contains(&key.as_str()))
+                }) =>
             {
                 Some(Patch::Merge(self.body.clone()))
             }
             "application/json-patch+json" => {
                 let operations = self.body.as_array()?;
                 let is_known = |one: &Value| one["op"] == "test" || one["op"] == "replace";
-                operations.iter().all(is_known).then(|| Patch::Operations(operations.clone()))
+                operations
+                    .iter()
+                    .all(is_known)
+                    .then(|| Patch::Operations(operations.clone()))
             }
             _ => None,
         }
@@ -97,7 +127,9 @@ impl ApiRequest {
 impl fmt::Display for ApiRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.method, self.path)?;
-        self.query.iter().try_for_each(|(key, value)| write!(f, " {key}={value}"))
+        self.query
+            .iter()
+            .try_for_each(|(key, value)| write!(f, " {key}={value}"))
     }
 }
 
@@ -111,7 +143,8 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Parses a path; `None` if the namespace or the kind is not served. Heartbeats of nodes and journals may have their own.
+    /// Parses a path; `None` if the namespace or the kind is not served. Heartbeats of nodes and
+    /// journals may have their own.
     pub(crate) fn of(path: &str, namespace: &str) -> Option<Self> {
         let (api, rest) = match path.strip_prefix("/apis/") {
             Some(path) => path.split_at(path.match_indices('/').nth(1)?.0),
@@ -119,7 +152,9 @@ impl Target {
         };
         let rest = rest.strip_prefix('/')?;
         let inside = |namespace: &str| rest.strip_prefix(&format!("namespaces/{namespace}/"));
-        let inside = inside(namespace).or_else(|| inside("kube-node-lease")).or_else(|| inside("ops"));
+        let inside = inside(namespace)
+            .or_else(|| inside("kube-node-lease"))
+            .or_else(|| inside("ops"));
         let (rest, is_inside) = inside.map_or((rest, false), |rest| (rest, true));
         let mut segments = rest.splitn(3, '/');
         let resource = segments.next()?;
@@ -127,7 +162,11 @@ impl Target {
         let name = segments.next().map(str::to_owned);
         let is_all_namespaces = kind.is_namespaced && name.is_none();
         (is_inside == kind.is_namespaced || is_all_namespaces).then_some(())?;
-        Some(Self { kind, name, subresource: segments.next().unwrap_or_default().to_owned() })
+        Some(Self {
+            kind,
+            name,
+            subresource: segments.next().unwrap_or_default().to_owned(),
+        })
     }
 
     /// Returns the required permissions.
@@ -143,8 +182,15 @@ impl Target {
         let (group, _) = self.kind.group_and_version();
         let subresource = self.subresource.split('/').next().unwrap_or_default();
         // Commands are run with a GET request. From Kubernetes 1.35 on, it also requires `create`.
-        let verbs = if subresource == "exec" { vec![verb, "create"] } else { vec![verb] };
-        verbs.into_iter().map(|verb| Permission::new(verb, group, self.kind.resource, subresource)).collect()
+        let verbs = if subresource == "exec" {
+            vec![verb, "create"]
+        } else {
+            vec![verb]
+        };
+        verbs
+            .into_iter()
+            .map(|verb| Permission::new(verb, group, self.kind.resource, subresource))
+            .collect()
     }
 }
 
@@ -161,7 +207,11 @@ pub(crate) struct Permission {
 impl Permission {
     pub(crate) fn new(verb: &str, group: &str, resource: &str, subresource: &str) -> Self {
         let slash = if subresource.is_empty() { "" } else { "/" };
-        Self { verb: verb.to_owned(), group: group.to_owned(), resource: format!("{resource}{slash}{subresource}") }
+        Self {
+            verb: verb.to_owned(),
+            group: group.to_owned(),
+            resource: format!("{resource}{slash}{subresource}"),
+        }
     }
 }
 

@@ -13,7 +13,10 @@ use crate::scene::Scene;
 const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 
 pub(crate) fn add_write_service(scene: &Scene, pod: &str) {
-    scene.add("services", json!({"metadata": {"name": "db-rw"}, "spec": {"selector": {POD_NAME: pod}}}));
+    scene.add(
+        "services",
+        json!({"metadata": {"name": "db-rw"}, "spec": {"selector": {POD_NAME: pod}}}),
+    );
 }
 
 pub(crate) fn without_write_service(scene: Scene) -> Scene {
@@ -24,41 +27,79 @@ pub(crate) fn without_write_service(scene: Scene) -> Scene {
 /// Proves that the promotion is planned as an exchange of volumes, for a reason that it states.
 #[track_caller]
 fn assert_exchanges(scene: &Scene, flags: &[&str], reason: &str) {
-    let plan = scene.run(&[&["promote", "db", "--dry-run"], flags].concat()).expect_exit(0);
-    assert!(plan.contains("by exchange of volumes") && plan.contains(reason), "{plan:?}");
-    assert!(!plan.contains("--allow") && !plan.contains("selector of service"), "{plan:?}");
+    let plan = scene
+        .run(&[&["promote", "db", "--dry-run"], flags].concat())
+        .expect_exit(0);
+    assert!(
+        plan.contains("by exchange of volumes") && plan.contains(reason),
+        "{plan:?}"
+    );
+    assert!(
+        !plan.contains("--allow") && !plan.contains("selector of service"),
+        "{plan:?}"
+    );
 }
 
 #[track_caller]
 fn assert_restarts_in_place(scene: &Scene, reason: &str) {
     let output = scene.run(&["restart", "db", "--yes"]).expect_exit(0);
-    assert!(output.contains("db-0 stays the primary") && output.contains(reason), "{output:?}");
+    assert!(
+        output.contains("db-0 stays the primary") && output.contains(reason),
+        "{output:?}"
+    );
     assert_eq!(replaced(scene), ["db-2", "db-1", "db-0"]);
-    assert_eq!(scene.cluster(|cluster| cluster.shutdowns.clone()), replaced(scene));
-    assert!(!scene.changes().concat().contains("services"), "{:?}", scene.changes());
+    assert_eq!(
+        scene.cluster(|cluster| cluster.shutdowns.clone()),
+        replaced(scene)
+    );
+    assert!(
+        !scene.changes().concat().contains("services"),
+        "{:?}",
+        scene.changes()
+    );
 }
 
 #[test]
 fn clients_that_use_the_name_of_the_primary_keep_it() {
     let scene = without_write_service(postgres());
     assert_exchanges(&scene, &[], "no Service leads only to db-0");
-    assert_eq!(scene.status("db")["rows"][0]["safe"]["blockers"][0]["next"], json!(null));
+    assert_eq!(
+        scene.status("db")["rows"][0]["safe"]["blockers"][0]["next"],
+        json!(null)
+    );
     assert_restarts_in_place(&scene, "no Service leads only to db-0");
 
     let scene = without_write_service(postgres());
     scene.exec(|_, call| postgres_answer(call, &[0]));
-    assert_exchanges(&scene, &["--failover", "--accept-loss", "any"], "no Service leads only to db-0");
+    assert_exchanges(
+        &scene,
+        &["--failover", "--accept-loss", "any"],
+        "no Service leads only to db-0",
+    );
 }
 
 #[test]
 fn a_service_of_the_statefulset_of_the_primary_is_a_route_whatever_its_name() {
     let scene = without_write_service(two_sets());
     let labels = json!({"labels": {"tier": "first"}});
-    scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"metadata": labels}}}),
+    );
     scene.patch("pods/db-0", json!({"metadata": labels}));
-    scene.patch("services/db", json!({"spec": {"selector": labels["labels"]}}));
-    assert_exchanges(&scene, &[], "service/db selects db-0 by the labels of statefulset/db");
-    scene.add("services", json!({"metadata": {"name": "orders"}, "spec": {"selector": labels["labels"]}}));
+    scene.patch(
+        "services/db",
+        json!({"spec": {"selector": labels["labels"]}}),
+    );
+    assert_exchanges(
+        &scene,
+        &[],
+        "service/db selects db-0 by the labels of statefulset/db",
+    );
+    scene.add(
+        "services",
+        json!({"metadata": {"name": "orders"}, "spec": {"selector": labels["labels"]}}),
+    );
     add_write_service(&scene, "db-0");
     assert_exchanges(&scene, &[], "service/orders selects db-0");
 }
@@ -67,9 +108,13 @@ fn a_service_of_the_statefulset_of_the_primary_is_a_route_whatever_its_name() {
 fn a_variable_that_sets_the_role_is_neither_declared_away_nor_overridden() {
     for variable in ["POSTGRES_REPLICATION_MODE", "MARIADB_REPLICATION_MODE"] {
         let scene = postgres();
-        let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
+        let mut containers =
+            scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
         containers[0]["env"] = json!([{"name": variable}]);
-        scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
+        scene.patch(
+            "statefulsets/db",
+            json!({"spec": {"template": {"spec": {"containers": containers}}}}),
+        );
         assert_exchanges(&scene, &[], variable);
         assert_restarts_in_place(&scene, variable);
         scene.exec(|_, call| postgres_answer(call, &[0]));
@@ -80,16 +125,27 @@ fn a_variable_that_sets_the_role_is_neither_declared_away_nor_overridden() {
 #[test]
 fn a_command_of_the_template_may_set_the_role() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
-    scene.patch("statefulsets/redis", json!({"metadata": {"annotations": null}}));
+    scene.patch(
+        "statefulsets/redis",
+        json!({"metadata": {"annotations": null}}),
+    );
     scene.exec(|_, call| prints(redis_state(call, &[1])));
-    let refused = scene.run(&["promote", "redis", "--to", "2", "--dry-run"]).expect_exit(4);
-    assert!(refused.contains("container redis has its own command") && !refused.contains("--allow"), "{refused:?}");
+    let refused = scene
+        .run(&["promote", "redis", "--to", "2", "--dry-run"])
+        .expect_exit(4);
+    assert!(
+        refused.contains("container redis has its own command") && !refused.contains("--allow"),
+        "{refused:?}"
+    );
 }
 
 #[test]
 fn a_service_of_a_helm_release_keeps_the_selector_of_its_chart() {
     let scene = postgres();
-    scene.patch("services/db-rw", json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "db"}}}));
+    scene.patch(
+        "services/db-rw",
+        json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "db"}}}),
+    );
 
     assert_exchanges(&scene, &[], "service/db-rw belongs to the Helm release db");
     assert_restarts_in_place(&scene, "service/db-rw belongs to the Helm release db");
@@ -100,14 +156,21 @@ fn a_service_that_has_led_to_the_primary_and_leads_to_a_replica_is_critical() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     scene.exec(|_, call| prints(redis_state(call, &[1])));
     scene.cluster(|cluster| cluster.remove("services/redis-rw"));
-    let add =
-        |name, pod| scene.add("services", json!({"metadata": {"name": name}, "spec": {"selector": {POD_NAME: pod}}}));
+    let add = |name, pod| {
+        scene.add(
+            "services",
+            json!({"metadata": {"name": name}, "spec": {"selector": {POD_NAME: pod}}}),
+        )
+    };
     add("reports", "redis-2");
     assert!(!codes(&scene.status("redis")).contains(&"writes-to-replica"));
     add("cache", "redis-0");
     let report = scene.status("redis");
     let found = finding(&report, "writes-to-replica");
-    assert_eq!((&found["subject"], &found["severity"]), (&json!("service/cache"), &json!("critical")));
+    assert_eq!(
+        (&found["subject"], &found["severity"]),
+        (&json!("service/cache"), &json!("critical"))
+    );
     // One Service for each pod.
     add("cache-1", "redis-1");
     assert!(!codes(&scene.status("redis")).contains(&"writes-to-replica"));
@@ -116,26 +179,44 @@ fn a_service_that_has_led_to_the_primary_and_leads_to_a_replica_is_critical() {
 #[test]
 fn scale_down_suggests_no_switchover_that_would_be_refused() {
     let scene = without_write_service(two_sets());
-    let refused = scene.run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--yes"]).expect_exit(4);
-    assert!(refused.contains("a switchover is not possible") && !refused.contains("stateful promote"), "{refused:?}");
+    let refused = scene
+        .run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--yes"])
+        .expect_exit(4);
+    assert!(
+        refused.contains("a switchover is not possible") && !refused.contains("stateful promote"),
+        "{refused:?}"
+    );
 }
 
 #[test]
 fn a_governing_service_with_an_address_is_a_route() {
     let scene = two_sets();
     let labels = json!({"labels": {"tier": "first"}});
-    scene.patch("statefulsets/db", json!({"spec": {"template": {"metadata": labels}}}));
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"metadata": labels}}}),
+    );
     scene.patch("pods/db-0", json!({"metadata": labels}));
-    scene.patch("services/db", json!({"spec": {"selector": labels["labels"], "clusterIP": "10.96.0.9"}}));
+    scene.patch(
+        "services/db",
+        json!({"spec": {"selector": labels["labels"], "clusterIP": "10.96.0.9"}}),
+    );
     assert_exchanges(&scene, &[], "service/db selects db-0");
 }
 
 #[test]
 fn downtime_does_not_accept_the_writes_that_other_sentinels_may_discard() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
-    scene.exec(|_, call| prints(redis_state(call, &[1]).replace("== sentinels\n0", "== sentinels\n3")));
-    let refused = scene.run(&["restart", "redis-1", "--allow", "downtime", "--yes"]).expect_exit(4);
-    assert!(refused.contains("make them promote another member first"), "{refused:?}");
+    scene.exec(|_, call| {
+        prints(redis_state(call, &[1]).replace("== sentinels\n0", "== sentinels\n3"))
+    });
+    let refused = scene
+        .run(&["restart", "redis-1", "--allow", "downtime", "--yes"])
+        .expect_exit(4);
+    assert!(
+        refused.contains("make them promote another member first"),
+        "{refused:?}"
+    );
     assert_eq!(scene.changes(), [""; 0]);
 }
 
@@ -145,38 +226,61 @@ fn an_exchange_is_refused_if_the_primary_could_not_start_with_the_other_volumes(
         let scene = without_write_service(postgres());
         let volume = scene.object("persistentvolumeclaims/data-db-1")["spec"]["volumeName"].clone();
         scene.patch(&name.replace("VOLUME", volume.as_str().unwrap()), patch);
-        let output = scene.run(&["promote", "db", "--to", "1", "--yes"]).expect_exit(4);
+        let output = scene
+            .run(&["promote", "db", "--to", "1", "--yes"])
+            .expect_exit(4);
         assert!(output.contains(reason), "{output:?}");
         assert_eq!(scene.changes(), [""; 0]);
     };
-    refused("persistentvolumes/VOLUME", json!({"spec": {"capacity": {"storage": "1Mi"}}}), "stateful resize db --size");
+    refused(
+        "persistentvolumes/VOLUME",
+        json!({"spec": {"capacity": {"storage": "1Mi"}}}),
+        "stateful resize db --size",
+    );
     refused(
         "persistentvolumeclaims/data-db-1",
         json!({"metadata": {"finalizers": ["example.org/backup"]}}),
         "finalizer",
     );
-    refused("nodes/node-2", json!({"spec": {"unschedulable": true}}), "db-0 could not start");
+    refused(
+        "nodes/node-2",
+        json!({"spec": {"unschedulable": true}}),
+        "db-0 could not start",
+    );
 }
 
 #[test]
 fn an_exchange_leaves_the_candidate_fenced_if_the_node_of_the_primary_is_cordoned() {
     let scene = without_write_service(postgres());
     scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
-    assert_exchanges(&scene, &["--to", "1"], "db-1 does not start again in this run");
+    assert_exchanges(
+        &scene,
+        &["--to", "1"],
+        "db-1 does not start again in this run",
+    );
 }
 
 #[test]
 fn data_on_a_plain_pvc_is_not_exchanged() {
     let scene = without_write_service(postgres());
-    let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
-    containers[0]["volumeMounts"].as_array_mut().unwrap().push(json!({"name": "own", "mountPath": "/own"}));
+    let mut containers =
+        scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
+    containers[0]["volumeMounts"]
+        .as_array_mut()
+        .unwrap()
+        .push(json!({"name": "own", "mountPath": "/own"}));
     containers[0]["env"] = json!([{"name": "PGDATA", "value": "/own/pgdata"}]);
     let volumes = json!([{"name": "own", "persistentVolumeClaim": {"claimName": "own"}}]);
     scene.patch(
         "statefulsets/db",
         json!({"spec": {"template": {"spec": {"containers": containers, "volumes": volumes}}}}),
     );
-    let refused = scene.run(&["promote", "db", "--to", "1", "--yes"]).expect_exit(4);
-    assert!(refused.contains("is on pvc/own, which is from no volumeClaimTemplate"), "{refused:?}");
+    let refused = scene
+        .run(&["promote", "db", "--to", "1", "--yes"])
+        .expect_exit(4);
+    assert!(
+        refused.contains("is on pvc/own, which is from no volumeClaimTemplate"),
+        "{refused:?}"
+    );
     assert_eq!(scene.changes(), [""; 0]);
 }

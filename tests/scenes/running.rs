@@ -24,8 +24,14 @@ impl Running {
     /// Starts a command. Its output goes to files, which have no limit that would block it.
     pub(crate) fn start(mut command: Command) -> Self {
         let (stdout, stderr) = (NamedTempFile::new().unwrap(), NamedTempFile::new().unwrap());
-        command.stdout(stdout.reopen().unwrap()).stderr(stderr.reopen().unwrap());
-        Self { child: command.spawn().unwrap(), stdout, stderr }
+        command
+            .stdout(stdout.reopen().unwrap())
+            .stderr(stderr.reopen().unwrap());
+        Self {
+            child: command.spawn().unwrap(),
+            stdout,
+            stderr,
+        }
     }
 
     /// Waits until the standard output so far fulfils a condition.
@@ -53,7 +59,9 @@ impl Running {
     /// Waits for a text in the output. Line breaks count as spaces.
     #[track_caller]
     pub(crate) fn wait_for_text(&self, text: &str) {
-        self.wait_until(text, |stdout| contains(stdout, text) || contains(&read(&self.stderr), text));
+        self.wait_until(text, |stdout| {
+            contains(stdout, text) || contains(&read(&self.stderr), text)
+        });
     }
 
     /// Types on the terminal.
@@ -65,8 +73,16 @@ impl Running {
     /// Sends a signal: `TERM`.
     #[track_caller]
     pub(crate) fn signal(&self, name: &str) {
-        let sent = Command::new("kill").args(["-s", name, &self.child.id().to_string()]).status().unwrap();
-        assert!(sent.success(), "it has ended:\n{}{}", read(&self.stdout), read(&self.stderr));
+        let sent = Command::new("kill")
+            .args(["-s", name, &self.child.id().to_string()])
+            .status()
+            .unwrap();
+        assert!(
+            sent.success(),
+            "it has ended:\n{}{}",
+            read(&self.stdout),
+            read(&self.stderr)
+        );
     }
 
     /// Sends SIGINT, like Ctrl-C, and waits for the end.
@@ -101,7 +117,11 @@ impl Running {
             }
             std::thread::sleep(POLL_INTERVAL);
         };
-        Output { code: status.code(), stdout: read(&self.stdout), stderr: read(&self.stderr) }
+        Output {
+            code: status.code(),
+            stdout: read(&self.stdout),
+            stderr: read(&self.stderr),
+        }
     }
 }
 
@@ -119,7 +139,11 @@ fn read(file: &NamedTempFile) -> String {
 
 /// Whether an output contains a text. Line breaks count as spaces.
 fn contains(output: &str, text: &str) -> bool {
-    output.split_whitespace().collect::<Vec<_>>().join(" ").contains(text)
+    output
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
+        .contains(text)
 }
 
 /// The result of a run.

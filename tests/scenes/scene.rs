@@ -53,7 +53,13 @@ impl Scene {
         }));
         let server = Server::start(&state, 0);
         let home = Home::at(&format!("http://127.0.0.1:{}", server.port));
-        Self { state, home, namespace: namespace.to_owned(), server: Mutex::new(server), program: PROGRAM.into() }
+        Self {
+            state,
+            home,
+            namespace: namespace.to_owned(),
+            server: Mutex::new(server),
+            program: PROGRAM.into(),
+        }
     }
 
     /// Adds a StatefulSet with one PVC for each pod.
@@ -61,9 +67,12 @@ impl Scene {
         self.add("statefulsets", stateful_set(name, image, replicas));
     }
 
-    /// Sets the result of commands in containers: `prints(...)`, `fails(...)`, or `None` for an unexpected command, which fails the test.
-    /// A command may also change the cluster.
-    pub(crate) fn exec(&self, exec: impl FnMut(&mut Cluster, &Call) -> Option<Answer> + Send + 'static) {
+    /// Sets the result of commands in containers: `prints(...)`, `fails(...)`, or `None` for an
+    /// unexpected command, which fails the test. A command may also change the cluster.
+    pub(crate) fn exec(
+        &self,
+        exec: impl FnMut(&mut Cluster, &Call) -> Option<Answer> + Send + 'static,
+    ) {
         self.state().exec = Box::new(exec);
     }
 
@@ -76,12 +85,21 @@ impl Scene {
     pub(crate) fn warn(&self, object: &str, reason: &str, message: &str) {
         let target = self.object(object);
         let name = &target["metadata"]["name"];
-        let involved = json!({"kind": target["kind"], "name": name, "namespace": self.namespace, "uid": target["metadata"]["uid"]});
+        let involved = json!({
+            "kind": target["kind"],
+            "name": name,
+            "namespace": self.namespace,
+            "uid": target["metadata"]["uid"],
+        });
         self.add(
             "events",
             json!({
-                "metadata": {"name": format!("{}.1", super::controllers::name_of(&target))}, "involvedObject": involved,
-                "type": "Warning", "reason": reason, "message": message, "lastTimestamp": "2026-01-01T00:10:00Z",
+                "metadata": {"name": format!("{}.1", super::controllers::name_of(&target))},
+                "involvedObject": involved,
+                "type": "Warning",
+                "reason": reason,
+                "message": message,
+                "lastTimestamp": "2026-01-01T00:10:00Z",
             }),
         );
     }
@@ -110,7 +128,11 @@ impl Scene {
     /// Returns the current state of an object.
     #[track_caller]
     pub(crate) fn object(&self, object: &str) -> Value {
-        self.reconciled().cluster.find(object).cloned().unwrap_or_else(|| panic!("{object} not found"))
+        self.reconciled()
+            .cluster
+            .find(object)
+            .cloned()
+            .unwrap_or_else(|| panic!("{object} not found"))
     }
 
     /// Returns the sorted names of a resource's objects.
@@ -123,15 +145,18 @@ impl Scene {
         self.state().requests.clone()
     }
 
-    /// Returns the permissions that all requests so far required, and those that the program checked.
+    /// Returns the permissions that all requests so far required, and those that the program
+    /// checked.
     pub(crate) fn permissions(&self) -> BTreeSet<Permission> {
         self.state().permissions.clone()
     }
 
-    /// Returns the requests that changed objects other than the journal, the lock and Events: `PATCH /apis/...`.
+    /// Returns the requests that changed objects other than the journal, the lock and Events:
+    /// `PATCH /apis/...`.
     pub(crate) fn changes(&self) -> Vec<String> {
         let own = ["/configmaps", "/leases", "/events"];
-        let is_own = |request: &ApiRequest| own.iter().any(|resource| request.path.contains(resource));
+        let is_own =
+            |request: &ApiRequest| own.iter().any(|resource| request.path.contains(resource));
         self.requests()
             .iter()
             .filter(|request| request.is_change() && !is_own(request))
@@ -139,13 +164,15 @@ impl Scene {
             .collect()
     }
 
-    /// Installs the program with the mover beside it. Nothing runs the mover: it is the header of a static program.
+    /// Installs the program with the mover beside it. Nothing runs the mover: it is the header of a
+    /// static program.
     pub(crate) fn install_mover(&mut self) {
         let mut mover = vec![0; 64 + 56];
         mover[..6].copy_from_slice(b"\x7fELF\x02\x01");
         let machine = if ARCHITECTURE == "arm64" { 183 } else { 62 };
         (mover[18], mover[32], mover[54], mover[56], mover[64]) = (machine, 64, 56, 1, 1);
-        self.home.file(&format!("own/stateful-mover-linux-{ARCHITECTURE}"), mover);
+        self.home
+            .file(&format!("own/stateful-mover-linux-{ARCHITECTURE}"), mover);
         // A file that this process itself has written can be busy.
         let mut copy = self.home.command("sh");
         copy.args(["-c", r#"ln "$0" own 2>/dev/null || cp "$0" own"#, PROGRAM]);
@@ -168,7 +195,10 @@ impl Scene {
     pub(crate) fn start_on_terminal(&self, args: &[&str]) -> Running {
         let line = format!("exec '{PROGRAM}' {} -n {}", args.join(" "), self.namespace);
         let mut terminal = self.home.command(require_program("script"));
-        terminal.args(["-qefc", &line, "/dev/null"]).env("TERM", "xterm").stdin(Stdio::piped());
+        terminal
+            .args(["-qefc", &line, "/dev/null"])
+            .env("TERM", "xterm")
+            .stdin(Stdio::piped());
         Running::start(terminal)
     }
 
@@ -188,17 +218,22 @@ impl Scene {
         self.finish(shell, &mpsc::channel().1)
     }
 
-    /// Runs a command line on a terminal with 80 columns, and returns its output with all escape sequences.
+    /// Runs a command line on a terminal with 80 columns, and returns its output with all escape
+    /// sequences.
     #[track_caller]
     pub(crate) fn terminal(&self, line: &str) -> String {
         let line = shell_words::quote(line);
-        self.shell(&format!("TERM=xterm LANG=C.UTF-8 COLUMNS=80 script -qfc {line} /dev/null")).stdout
+        self.shell(&format!(
+            "TERM=xterm LANG=C.UTF-8 COLUMNS=80 script -qfc {line} /dev/null"
+        ))
+        .stdout
     }
 
     /// Runs the command that a finding suggests.
     #[track_caller]
     pub(crate) fn run_suggestion(&self, finding: &Value) {
-        self.shell(crate::report::suggestion(finding)).expect_exit(0);
+        self.shell(crate::report::suggestion(finding))
+            .expect_exit(0);
     }
 
     /// Stops the API server until `during` returns.
@@ -216,7 +251,8 @@ impl Scene {
         self.state().is_frozen = false;
     }
 
-    /// Runs the program with a fault at one of its changes, counted from 0, including those of its journal and lock.
+    /// Runs the program with a fault at one of its changes, counted from 0, including those of its
+    /// journal and lock.
     #[track_caller]
     pub(crate) fn run_with_fault(&self, args: &[&str], change: usize, fault: Fault) -> Output {
         let (output, has_happened) = self.try_with_fault(args, change, fault);
@@ -226,9 +262,18 @@ impl Scene {
 
     /// Like [`Self::run_with_fault`], and returns whether the program made that many changes.
     #[track_caller]
-    pub(crate) fn try_with_fault(&self, args: &[&str], change: usize, fault: Fault) -> (Output, bool) {
+    pub(crate) fn try_with_fault(
+        &self,
+        args: &[&str],
+        change: usize,
+        fault: Fault,
+    ) -> (Output, bool) {
         let (kill, killed) = mpsc::channel();
-        self.state().fault = Some(PlannedFault { after: change, fault, kill });
+        self.state().fault = Some(PlannedFault {
+            after: change,
+            fault,
+            kill,
+        });
         let output = self.finish(self.program(args), &killed);
         (output, self.state().fault.take().is_none())
     }
@@ -239,7 +284,10 @@ impl Scene {
         let (kill, killed) = mpsc::channel();
         self.state().kill_when = Some((is_reached, kill));
         let output = self.finish(self.program(args), &killed);
-        assert!(output.code.is_none(), "the state was not reached: {output:?}");
+        assert!(
+            output.code.is_none(),
+            "the state was not reached: {output:?}"
+        );
         self.state().kill_when = None;
     }
 
@@ -254,14 +302,17 @@ impl Scene {
     #[track_caller]
     pub(crate) fn status(&self, set: &str) -> Value {
         let output = self.run(&["status", set, "-o", "json"]);
-        let list: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+        let list: Value = serde_json::from_str(&output.stdout)
+            .unwrap_or_else(|error| panic!("{error}: {output:?}"));
         list["items"][0].clone()
     }
 
     /// Returns the plan of a change.
     #[track_caller]
     pub(crate) fn plan(&self, args: &[&str]) -> Value {
-        let output = self.run(&[args, &["--dry-run", "-o", "json"]].concat()).expect_exit(0);
+        let output = self
+            .run(&[args, &["--dry-run", "-o", "json"]].concat())
+            .expect_exit(0);
         serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
     }
 
@@ -275,7 +326,10 @@ impl Scene {
     fn finish(&self, command: Command, kill: &mpsc::Receiver<()>) -> Output {
         let output = Running::start(command).wait_or_kill(kill);
         let unexpected = std::mem::take(&mut self.state().unexpected);
-        assert!(unexpected.is_empty(), "unexpected requests: {unexpected:#?}\n{output:?}");
+        assert!(
+            unexpected.is_empty(),
+            "unexpected requests: {unexpected:#?}\n{output:?}"
+        );
         output
     }
 
@@ -294,7 +348,10 @@ impl Drop for Scene {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             let unexpected = &self.state().unexpected;
-            assert!(unexpected.is_empty(), "unexpected requests: {unexpected:#?}");
+            assert!(
+                unexpected.is_empty(),
+                "unexpected requests: {unexpected:#?}"
+            );
         }
     }
 }
@@ -302,8 +359,13 @@ impl Drop for Scene {
 /// A StatefulSet with one PVC for each pod.
 pub(crate) fn stateful_set(name: &str, image: &str, replicas: u32) -> Value {
     let labels = json!({"app": name});
-    let container = json!({"name": "main", "image": image, "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
-    let storage = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}});
+    let container = json!({
+        "name": "main",
+        "image": image,
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+    });
+    let storage =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}});
     json!({
         "metadata": {"name": name, "labels": labels},
         "spec": {
@@ -321,5 +383,10 @@ pub(crate) fn stateful_set(name: &str, image: &str, replicas: u32) -> Value {
 
 /// The steps of all phases of a plan, as one array.
 pub(crate) fn steps_of(plan: &Value) -> Value {
-    plan["phases"].as_array().unwrap().iter().flat_map(|phase| phase["steps"].as_array().unwrap().clone()).collect()
+    plan["phases"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|phase| phase["steps"].as_array().unwrap().clone())
+        .collect()
 }

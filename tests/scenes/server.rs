@@ -10,7 +10,8 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{
-    CONNECTION, CONTENT_TYPE, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, UPGRADE,
+    CONNECTION, CONTENT_TYPE, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
+    SEC_WEBSOCKET_PROTOCOL, UPGRADE,
 };
 use hyper::{Method, Request, Response, StatusCode, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -62,7 +63,10 @@ impl Server {
         let (stop, stopped) = oneshot::channel();
         let state = Arc::clone(state);
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .unwrap();
             runtime.block_on(async {
                 tokio::select! {
                     () = serve(listener, &state) => {}
@@ -70,7 +74,11 @@ impl Server {
                 }
             });
         });
-        Self { port, stop: Some(stop), thread: Some(thread) }
+        Self {
+            port,
+            stop: Some(stop),
+            thread: Some(thread),
+        }
     }
 
     /// Closes all connections, and refuses new ones.
@@ -95,17 +103,31 @@ async fn serve(listener: TcpListener, state: &Arc<Mutex<ServerState>>) {
         let (stream, _) = listener.accept().await.unwrap();
         let state = Arc::clone(state);
         let service = service_fn(move |request| answer(Arc::clone(&state), request));
-        let connection = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+        let connection = hyper::server::conn::http1::Builder::new()
+            .serve_connection(TokioIo::new(stream), service);
         // The program may have been killed.
         tokio::spawn(async { _ = connection.with_upgrades().await });
     }
 }
 
-async fn answer(state: Arc<Mutex<ServerState>>, mut request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
-    let upgrade = request.headers().contains_key(UPGRADE).then(|| hyper::upgrade::on(&mut request));
-    let key = request.headers().get(SEC_WEBSOCKET_KEY).map(|key| derive_accept_key(key.as_bytes()));
+async fn answer(
+    state: Arc<Mutex<ServerState>>,
+    mut request: Request<Incoming>,
+) -> io::Result<Response<Full<Bytes>>> {
+    let upgrade = request
+        .headers()
+        .contains_key(UPGRADE)
+        .then(|| hyper::upgrade::on(&mut request));
+    let key = request
+        .headers()
+        .get(SEC_WEBSOCKET_KEY)
+        .map(|key| derive_accept_key(key.as_bytes()));
     let (parts, body) = request.into_parts();
-    let body = body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
+    let body = body
+        .collect()
+        .await
+        .map(http_body_util::Collected::to_bytes)
+        .unwrap_or_default();
     let request = ApiRequest::new(&parts, &body);
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -156,9 +178,20 @@ impl From<Result<Value, ApiError>> for Reply {
 }
 
 impl From<ApiError> for Reply {
-    fn from(ApiError { code, reason, message }: ApiError) -> Self {
+    fn from(
+        ApiError {
+            code,
+            reason,
+            message,
+        }: ApiError,
+    ) -> Self {
         let status = json!({
-            "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason, "message": message,
+            "kind": "Status",
+            "apiVersion": "v1",
+            "status": "Failure",
+            "code": code,
+            "reason": reason,
+            "message": message,
         });
         Self(code, status)
     }
@@ -175,7 +208,9 @@ fn reply(Reply(code, body): &Reply) -> Response<Full<Bytes>> {
     };
     let mut response = Response::new(Full::from(text));
     *response.status_mut() = StatusCode::from_u16(*code).unwrap();
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
@@ -191,12 +226,20 @@ impl ServerState {
             }
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => {
                 let attributes = &request.body["spec"]["resourceAttributes"];
-                let [verb, group, resource, subresource] = ["verb", "group", "resource", "subresource"]
-                    .map(|name| attributes[name].as_str().unwrap_or_default());
-                let refused = self.missing_permission(vec![Permission::new(verb, group, resource, subresource)]);
+                let [verb, group, resource, subresource] =
+                    ["verb", "group", "resource", "subresource"]
+                        .map(|name| attributes[name].as_str().unwrap_or_default());
+                let refused = self.missing_permission(vec![Permission::new(
+                    verb,
+                    group,
+                    resource,
+                    subresource,
+                )]);
                 return Some(Ok(json!({"status": {"allowed": refused.is_none()}})));
             }
-            path if path.contains("/namespaces/empty/") => return Some(Ok(json!({"metadata": {}, "items": []}))),
+            path if path.contains("/namespaces/empty/") => {
+                return Some(Ok(json!({"metadata": {}, "items": []})));
+            }
             path => {
                 if let Some(kinds) = discovery::discover(path) {
                     return Some(Ok(kinds));
@@ -204,16 +247,25 @@ impl ServerState {
             }
         }
         let target = Target::of(&request.path, &self.cluster.namespace)?;
-        if let Some(Permission { verb, group, resource }) = self.missing_permission(target.permissions(&request.method))
+        if let Some(Permission {
+            verb,
+            group,
+            resource,
+        }) = self.missing_permission(target.permissions(&request.method))
         {
             let message = format!(
-                "{resource} is forbidden: User \"alice\" cannot {verb} resource \"{resource}\" in API group \"{group}\" in the namespace \"{}\"",
+                "{resource} is forbidden: User \"alice\" cannot {verb} resource \"{resource}\" in \
+                 API group \"{group}\" in the namespace \"{}\"",
                 self.cluster.namespace
             );
             return Some(Err(ApiError::new(403, "Forbidden", message)));
         }
         if self.denies.as_ref().is_some_and(|denies| denies(request)) {
-            return Some(Err(ApiError::new(400, "", "admission webhook \"policy.example.com\" denied the request")));
+            return Some(Err(ApiError::new(
+                400,
+                "",
+                "admission webhook \"policy.example.com\" denied the request",
+            )));
         }
         if !request.is_dry_run() {
             return serve_object(&mut self.cluster, request, &target);
@@ -225,18 +277,33 @@ impl ServerState {
     /// Records required permissions, and returns the first one that the user does not have.
     fn missing_permission(&mut self, required: Vec<Permission>) -> Option<Permission> {
         self.permissions.extend(required.iter().cloned());
-        required.into_iter().find(|permission| self.forbidden.contains(&permission.to_string()))
+        required
+            .into_iter()
+            .find(|permission| self.forbidden.contains(&permission.to_string()))
     }
 
     /// Runs a command; `None` if the test does not expect it.
     fn run(&mut self, request: &ApiRequest, stdin: String) -> Option<Answer> {
-        let pod = request.path.rsplit('/').nth(1).unwrap_or_default().to_owned();
-        let node = self.cluster.find(&format!("pods/{pod}")).and_then(|pod| pod["spec"]["nodeName"].as_str());
+        let pod = request
+            .path
+            .rsplit('/')
+            .nth(1)
+            .unwrap_or_default()
+            .to_owned();
+        let node = self
+            .cluster
+            .find(&format!("pods/{pod}"))
+            .and_then(|pod| pod["spec"]["nodeName"].as_str());
         if let Err(why) = self.cluster.dial(node.unwrap_or_default()) {
             return Some(unreachable(why));
         }
         let (argv, stdin) = restore_command(request.parameters("command"), stdin);
-        let call = Call { pod, container: request.parameters("container").concat(), argv, stdin };
+        let call = Call {
+            pod,
+            container: request.parameters("container").concat(),
+            argv,
+            stdin,
+        };
         // The program ignores the result of a shutdown, and its pod may be gone.
         if call.is_shutdown() {
             self.cluster.shutdowns.push(call.pod);
@@ -247,22 +314,37 @@ impl ServerState {
         }
         // Every image of a scene has a shell, unless the scene says otherwise.
         let is_shell_test = call.args().ends_with(&["sh", "-c", ":"]);
-        let answer = (self.exec)(&mut self.cluster, &call).or_else(|| prints("").filter(|_| is_shell_test));
+        let answer =
+            (self.exec)(&mut self.cluster, &call).or_else(|| prints("").filter(|_| is_shell_test));
         if answer.is_none() {
-            self.unexpected.push(format!("command {:?} in {} with input {:?}", call.args(), call.pod, call.stdin));
+            self.unexpected.push(format!(
+                "command {:?} in {} with input {:?}",
+                call.args(),
+                call.pod,
+                call.stdin
+            ));
         }
         answer
     }
 }
 
-fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) -> Option<Result<Value, ApiError>> {
+fn serve_object(
+    cluster: &mut Cluster,
+    request: &ApiRequest,
+    target: &Target,
+) -> Option<Result<Value, ApiError>> {
     let resource = target.kind.resource;
     let Some(name) = &target.name else {
         return match request.method {
             Method::GET => {
                 let items = cluster.select(resource, &request.selection()?);
                 let kind = format!("{}List", target.kind.name);
-                Some(Ok(json!({"kind": kind, "apiVersion": target.kind.api, "metadata": {}, "items": items})))
+                Some(Ok(json!({
+                    "kind": kind,
+                    "apiVersion": target.kind.api,
+                    "metadata": {},
+                    "items": items,
+                })))
             }
             Method::POST => Some(cluster.create(target.kind, request.body.clone())),
             _ => None,
@@ -281,12 +363,16 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
         {
             return None;
         }
-        (&Method::DELETE, "") if request.body["propagationPolicy"] == "Orphan" => {
-            cluster.delete(&path, &request.body["preconditions"], 0).inspect(|owner| cluster.orphan(owner))
+        (&Method::DELETE, "") if request.body["propagationPolicy"] == "Orphan" => cluster
+            .delete(&path, &request.body["preconditions"], 0)
+            .inspect(|owner| cluster.orphan(owner)),
+        (&Method::DELETE, "") => {
+            cluster.delete(&path, &request.body["preconditions"], grace(&request.body))
         }
-        (&Method::DELETE, "") => cluster.delete(&path, &request.body["preconditions"], grace(&request.body)),
         (&Method::GET, "scale") => get_object(cluster, &path).map(scale),
-        (&Method::PATCH, "scale") => cluster.patch(&path, &request.patch()?).map(|set| scale(&set)),
+        (&Method::PATCH, "scale") => cluster
+            .patch(&path, &request.patch()?)
+            .map(|set| scale(&set)),
         (&Method::POST, "eviction") => {
             let options = &request.body["deleteOptions"];
             let evicted = get_object(cluster, &path).and_then(|pod| check_eviction(cluster, pod));
@@ -299,19 +385,30 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
                 .map_or_else(|| previous_log(pod), Value::from)
         }),
         (&Method::GET, "proxy/stats/summary") => {
-            let unavailable =
-                |why| ApiError::new(503, "ServiceUnavailable", format!("error trying to reach service: {why}"));
-            cluster.dial(name).map(|()| cluster.usage(name)).map_err(unavailable)
+            let unavailable = |why| {
+                ApiError::new(
+                    503,
+                    "ServiceUnavailable",
+                    format!("error trying to reach service: {why}"),
+                )
+            };
+            cluster
+                .dial(name)
+                .map(|()| cluster.usage(name))
+                .map_err(unavailable)
         }
         _ => return None,
     })
 }
 
 fn get_object<'w>(cluster: &'w Cluster, object: &str) -> Result<&'w Value, ApiError> {
-    cluster.find(object).ok_or_else(|| ApiError::new(404, "NotFound", format!("{object} not found")))
+    cluster
+        .find(object)
+        .ok_or_else(|| ApiError::new(404, "NotFound", format!("{object} not found")))
 }
 
-/// The log of the previous container, which its termination message repeats (`FallbackToLogsOnError`).
+/// The log of the previous container, which its termination message repeats
+/// (`FallbackToLogsOnError`).
 fn previous_log(pod: &Value) -> Value {
     let message = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["message"];
     json!(message.as_str().unwrap_or_default())
@@ -320,7 +417,10 @@ fn previous_log(pod: &Value) -> Value {
 fn scale(set: &Value) -> Value {
     let replicas = |of: &str| json!({"replicas": set[of]["replicas"]});
     json!({
-        "kind": "Scale", "apiVersion": "autoscaling/v1", "metadata": set["metadata"], "spec": replicas("spec"),
+        "kind": "Scale",
+        "apiVersion": "autoscaling/v1",
+        "metadata": set["metadata"],
+        "spec": replicas("spec"),
         "status": replicas("status"),
     })
 }
@@ -334,8 +434,8 @@ fn check_eviction(cluster: &Cluster, pod: &Value) -> Result<(), ApiError> {
             Err(ApiError::new(429, "TooManyRequests", message))
         }
         _ => {
-            let message =
-                "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
+            let message = "This pod has more than one PodDisruptionBudget, which the eviction \
+                           subresource does not support.";
             Err(ApiError::new(500, "InternalError", message))
         }
     }

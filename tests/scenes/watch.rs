@@ -8,7 +8,8 @@ fn watch_continues_after_an_outage_and_ends_with_ctrl_c() {
     let watch = scene.start(&["status", "db", "--watch"]);
     // Each screen starts with a line of dashes, and an error is above the last state.
     let last = |printed: &str| printed.rsplit("--- ").next().unwrap_or_default().to_owned();
-    let is_current = |printed: &str| last(printed).contains("3/3 ready") && !last(printed).contains("error:");
+    let is_current =
+        |printed: &str| last(printed).contains("3/3 ready") && !last(printed).contains("error:");
     watch.wait_until("the StatefulSet", is_current);
     scene.outage(|| {
         watch.wait_until("an error above the last state", |printed| {

@@ -4,7 +4,11 @@ use crate::exec::{prints, sections};
 use crate::recorded;
 use crate::scene::{Scene, steps_of};
 
-const ZONES: [&str; 3] = ["yb-demo-us-central1-a", "yb-demo-us-central1-b", "yb-demo-us-central1-c"];
+const ZONES: [&str; 3] = [
+    "yb-demo-us-central1-a",
+    "yb-demo-us-central1-b",
+    "yb-demo-us-central1-c",
+];
 
 fn masters() -> String {
     let row = |(at, zone): (usize, &&str)| {
@@ -18,13 +22,20 @@ fn masters() -> String {
 
 fn servers() -> String {
     let recording = recorded("yugabytedb/documented/list_all_tablet_servers-healthy.txt");
-    let all = ZONES.iter().enumerate().flat_map(|(at, zone)| (0..2).map(move |ordinal| (at, zone, ordinal)));
+    let all = ZONES
+        .iter()
+        .enumerate()
+        .flat_map(|(at, zone)| (0..2).map(move |ordinal| (at, zone, ordinal)));
     let row = |(at, zone, ordinal): (usize, &&str, u32)| {
         let host = format!("yb-tserver-{ordinal}.yb-tservers.{zone}.svc.cluster.local:9100");
         let figures = "0.41s ALIVE 118.64 37.20 264118 2.17 GB 5.02 GB 41 611.38 MB N/A";
         format!("{at}{ordinal}f79eab9b402779faadf7cb37c7a341 {host} {figures}\n")
     };
-    format!("{}\n{}", recording.lines().next().unwrap(), all.map(row).collect::<String>())
+    format!(
+        "{}\n{}",
+        recording.lines().next().unwrap(),
+        all.map(row).collect::<String>()
+    )
 }
 
 #[test]
@@ -32,18 +43,34 @@ fn server_of_this_zone_is_excluded() {
     let scene = Scene::in_namespace(ZONES[2]);
     scene.add_stateful_set("yb-tserver", "yugabytedb/yugabyte:2.20.1.0-b97", 2);
     scene.exec(|_, _| {
-        let tablets = "Table name\tTablet ID\tIs Leader\tState\nt\t0123456789abcdef0123456789abcdef\t1\tRUNNING\n";
+        let tablets = "Table name\tTablet ID\tIs Leader\tState\n\
+                       t\t0123456789abcdef0123456789abcdef\t1\tRUNNING\n";
         prints(sections([
             ("masters", masters().as_str()),
             ("servers", &servers()),
             ("tablets", tablets),
-            ("universe", &recorded("yugabytedb/documented/get_universe_config-healthy.txt")),
-            ("health", &recorded("yugabytedb/documented/api-v1-health-check-healthy.txt")),
+            (
+                "universe",
+                &recorded("yugabytedb/documented/get_universe_config-healthy.txt"),
+            ),
+            (
+                "health",
+                &recorded("yugabytedb/documented/api-v1-health-check-healthy.txt"),
+            ),
             ("build", r#"{"version_number":"2.20.1.0"}"#),
         ]))
     });
-    let plan = scene.plan(&["scale-down", "yb-tserver", "--replicas", "1", "--unverified"]);
+    let plan = scene.plan(&[
+        "scale-down",
+        "yb-tserver",
+        "--replicas",
+        "1",
+        "--unverified",
+    ]);
     let steps = steps_of(&plan).to_string();
     assert!(steps.contains("change_blacklist"), "{steps}");
-    assert!(!steps.contains(ZONES[0]), "the server of another zone is excluded: {steps:?}");
+    assert!(
+        !steps.contains(ZONES[0]),
+        "the server of another zone is excluded: {steps:?}"
+    );
 }

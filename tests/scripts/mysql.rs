@@ -35,7 +35,11 @@ const MARIADB: Fixture = Fixture {
     engine: "mariadb",
     name: "maria",
     image: "mariadb:10.11",
-    environment: &[PATH, "LANG=C.UTF-8", "MARIADB_ROOT_PASSWORD=root's password"],
+    environment: &[
+        PATH,
+        "LANG=C.UTF-8",
+        "MARIADB_ROOT_PASSWORD=root's password",
+    ],
     path: "/var/lib/mysql",
     // A replica starts read-only: RESET SLAVE ALL deletes the file.
     command: r#"
@@ -60,8 +64,10 @@ const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin
 
 /// Runs statements as root.
 fn try_sql(set: &StatefulSet, ordinal: usize, statements: &str) -> Result<String, String> {
-    let script = "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec $(command -v mariadb || command -v mysql) -u root -BN";
-    let output = stdout_of(set.pods[ordinal].run(&["sh", "-c", script].map(str::to_owned), statements))?;
+    let script = "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec $(command -v \
+                  mariadb || command -v mysql) -u root -BN";
+    let output =
+        stdout_of(set.pods[ordinal].run(&["sh", "-c", script].map(str::to_owned), statements))?;
     Ok(output.trim_end().to_owned())
 }
 
@@ -76,7 +82,8 @@ fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
     sql(
         &set,
         0,
-        "CREATE DATABASE shop; CREATE TABLE shop.written (number int PRIMARY KEY); INSERT INTO shop.written VALUES (1), (2), (3)",
+        "CREATE DATABASE shop; CREATE TABLE shop.written (number int PRIMARY KEY); INSERT INTO \
+         shop.written VALUES (1), (2), (3)",
     );
     set
 }
@@ -113,15 +120,32 @@ fn a_compromised_candidate_runs_no_command_on_the_primary() {
     for fixture in [&MYSQL, &MARIADB] {
         let set = start_with_data(fixture);
         let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-        let steps = promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote);
+        let steps = promotion
+            .before
+            .iter()
+            .chain(&promotion.fence)
+            .chain(&promotion.promote);
         let receivers: Vec<_> = steps
-            .filter_map(|step| if let Effect::Pipe { into, .. } = &step.effect { Some(into) } else { None })
+            .filter_map(|step| {
+                if let Effect::Pipe { into, .. } = &step.effect {
+                    Some(into)
+                } else {
+                    None
+                }
+            })
             .collect();
         assert_eq!(receivers.len(), 3);
         for argv in receivers.iter().map(|into| argv(&into.operation)) {
-            for text in ["41 42'); \\! touch /tmp/owned", "USER=41 SSL=1,MASTER_DELAY=9", "USER=41 MASTER_DELAY=9"] {
+            for text in [
+                "41 42'); \\! touch /tmp/owned",
+                "USER=41 SSL=1,MASTER_DELAY=9",
+                "USER=41 MASTER_DELAY=9",
+            ] {
                 let outcome = result(&argv, set.pods[0].run(&argv, &format!("{text}\n")));
-                assert!(matches!(outcome, Err(Outcome::Failed(_))), "{text}: {outcome:?}");
+                assert!(
+                    matches!(outcome, Err(Outcome::Failed(_))),
+                    "{text}: {outcome:?}"
+                );
             }
         }
         assert_eq!(set.pods[0].sh("ls /tmp/owned 2>/dev/null || true"), "");
@@ -161,28 +185,49 @@ fn switchover_ignores_client_warnings() {
 fn failed_fence_leaves_the_primary_writable() {
     let set = start_with_data(&MYSQL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    let hold =
-        "MYSQL_PWD=$MYSQL_ROOT_PASSWORD exec mysql -u root -e 'LOCK TABLES shop.written WRITE; SELECT SLEEP(30)'";
-    let _lock_holder = set.pods[0].spawn(&["sh", "-c", hold].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
-    eventually("the lock", || match sql(&set, 0, "SHOW OPEN TABLES WHERE In_use > 0").as_str() {
-        "" => Err("none".to_owned()),
-        _ => Ok(()),
+    let hold = "MYSQL_PWD=$MYSQL_ROOT_PASSWORD exec mysql -u root -e 'LOCK TABLES shop.written \
+                WRITE; SELECT SLEEP(30)'";
+    let _lock_holder = set.pods[0].spawn(
+        &["sh", "-c", hold].map(str::to_owned),
+        COMMAND_TIMEOUT_SECONDS,
+    );
+    eventually("the lock", || {
+        match sql(&set, 0, "SHOW OPEN TABLES WHERE In_use > 0").as_str() {
+            "" => Err("none".to_owned()),
+            _ => Ok(()),
+        }
     });
     assert!(set.apply(&promotion.fence[0].effect).is_err());
-    assert_eq!(sql(&set, 0, "SELECT @@read_only, @@super_read_only"), "0\t0");
+    assert_eq!(
+        sql(&set, 0, "SELECT @@read_only, @@super_read_only"),
+        "0\t0"
+    );
 }
 
 /// Starts a client of root that keeps its session, as in a connection pool.
 fn open_session(set: &StatefulSet, ordinal: usize) -> impl Sized {
-    let client =
-        "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec mysql -u root -h 127.0.0.1 -e 'SELECT SLEEP(50)'";
-    let session = set.pods[ordinal].spawn(&["sh", "-c", client].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
-    eventually("a session", || if has_session(set, ordinal) { Ok(()) } else { Err("none".to_owned()) });
+    let client = "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec mysql -u root -h \
+                  127.0.0.1 -e 'SELECT SLEEP(50)'";
+    let session = set.pods[ordinal].spawn(
+        &["sh", "-c", client].map(str::to_owned),
+        COMMAND_TIMEOUT_SECONDS,
+    );
+    eventually("a session", || {
+        if has_session(set, ordinal) {
+            Ok(())
+        } else {
+            Err("none".to_owned())
+        }
+    });
     session
 }
 
 fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
-    sql(set, ordinal, "SELECT count(*) FROM information_schema.processlist WHERE INFO = 'SELECT SLEEP(50)'") != "0"
+    sql(
+        set,
+        ordinal,
+        "SELECT count(*) FROM information_schema.processlist WHERE INFO = 'SELECT SLEEP(50)'",
+    ) != "0"
 }
 
 /// `read_only` of MariaDB does not apply to root.
@@ -200,8 +245,21 @@ fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected()
         write(1).unwrap();
         set.run_steps(&promotion.after);
         assert!(!has_session(&set, 0));
-        eventually("the row on the old primary", || if rows(&set, 0) == "4" { Ok(()) } else { Err(rows(&set, 0)) });
-        assert_eq!(sql(&set, 0, "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 't%_read_only' AND Value = 'ON'"), "");
+        eventually("the row on the old primary", || {
+            if rows(&set, 0) == "4" {
+                Ok(())
+            } else {
+                Err(rows(&set, 0))
+            }
+        });
+        assert_eq!(
+            sql(
+                &set,
+                0,
+                "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 't%_read_only' AND Value = 'ON'"
+            ),
+            ""
+        );
     }
 }
 
@@ -210,13 +268,25 @@ fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected()
 fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
     let set = start_with_data(&MARIADB);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
+    set.run_steps(
+        promotion
+            .before
+            .iter()
+            .chain(&promotion.fence)
+            .chain(&promotion.promote),
+    );
     let client = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; while [ $SECONDS -lt 7 ]; do
         mysql -u root -h maria-0 -e 'INSERT INTO shop.written VALUES (4)' || sleep 0.3; done";
-    let client = set.pods[2].spawn(&["bash", "-c", client].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
+    let client = set.pods[2].spawn(
+        &["bash", "-c", client].map(str::to_owned),
+        COMMAND_TIMEOUT_SECONDS,
+    );
     set.run_steps(&promotion.after);
     let refusals = format!("{:?}", client.finish(""));
-    assert!(refusals.contains("READ ONLY transaction") && rows(&set, 0) == "3", "{refusals}");
+    assert!(
+        refusals.contains("READ ONLY transaction") && rows(&set, 0) == "3",
+        "{refusals}"
+    );
 }
 
 /// It has got the writable default already, and would keep it.
@@ -224,13 +294,30 @@ fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
 fn the_fence_of_mariadb_ends_a_session_that_is_still_logging_in() {
     let set = start_with_data(&MARIADB);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    let client = ["bash", "-c", "exec 5<>/dev/tcp/maria-0/3306; echo ready; sleep 50"].map(str::to_owned);
+    let client = [
+        "bash",
+        "-c",
+        "exec 5<>/dev/tcp/maria-0/3306; echo ready; sleep 50",
+    ]
+    .map(str::to_owned);
     sql(&set, 0, "SET GLOBAL connect_timeout = 50");
     let mut client = set.pods[2].spawn(&client, COMMAND_TIMEOUT_SECONDS);
     assert!(client.wait_until_ready());
-    let logins =
-        || sql(&set, 0, "SELECT count(*) FROM information_schema.processlist WHERE USER = 'unauthenticated user'");
-    eventually("a login", || if logins() == "1" { Ok(()) } else { Err(logins()) });
+    let logins = || {
+        sql(
+            &set,
+            0,
+            "SELECT count(*) FROM information_schema.processlist WHERE USER = 'unauthenticated \
+             user'",
+        )
+    };
+    eventually("a login", || {
+        if logins() == "1" {
+            Ok(())
+        } else {
+            Err(logins())
+        }
+    });
     set.run_steps(&promotion.fence[..1]);
     assert_eq!(logins(), "0");
 }
@@ -241,10 +328,14 @@ fn a_promotion_that_hangs_does_not_continue_after_its_undo() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     let steps = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(steps());
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
     let mut hanging = argv(operation);
-    hanging[2] = hanging[2]
-        .replace("\nmake_writable\n", "\nready\nuntil [ -e /tmp/continue ]; do sleep 0.1; done\nmake_writable\n");
+    hanging[2] = hanging[2].replace(
+        "\nmake_writable\n",
+        "\nready\nuntil [ -e /tmp/continue ]; do sleep 0.1; done\nmake_writable\n",
+    );
     let mut hanging = set.pods[1].spawn(&hanging, COMMAND_TIMEOUT_SECONDS);
     assert!(hanging.wait_until_ready());
     set.undo(steps().chain(&promotion.promote));
@@ -258,11 +349,31 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let set = start_with_data(&MARIADB);
     let _pool = open_session(&set, 0);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    assert!(promotion.notes[0].contains("connected now: root"), "{:?}", promotion.notes);
-    set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
-    sql(&set, 0, "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)");
-    assert!(set.unmet(&promotion.promote[0].requires).contains("maria-0 has transactions that maria-1 does not have"));
-    assert!(set.unmet(&promotion.after[0].ensures).contains("maria-0 has ACCEPTED WRITES"));
+    assert!(
+        promotion.notes[0].contains("connected now: root"),
+        "{:?}",
+        promotion.notes
+    );
+    set.run_steps(
+        promotion
+            .before
+            .iter()
+            .chain(&promotion.fence)
+            .chain(&promotion.promote),
+    );
+    sql(
+        &set,
+        0,
+        "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)",
+    );
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("maria-0 has transactions that maria-1 does not have")
+    );
+    assert!(
+        set.unmet(&promotion.after[0].ensures)
+            .contains("maria-0 has ACCEPTED WRITES")
+    );
 }
 
 #[test]
@@ -272,19 +383,34 @@ fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.restart(0);
     eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
-    assert!(set.unmet(&promotion.promote[0].requires).contains("accepts writes of privileged users again"));
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("accepts writes of privileged users again")
+    );
 }
 
 #[test]
 fn filters_and_scheduled_events_are_refused() {
-    let mysql = "STOP REPLICA; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (bills); START REPLICA";
+    let mysql =
+        "STOP REPLICA; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (bills); START REPLICA";
     let mariadb = "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'bills'; START SLAVE";
     for (fixture, filter) in [(&MYSQL, mysql), (&MARIADB, mariadb)] {
         let set = start_with_data(fixture);
         sql(&set, 1, filter);
-        assert!(set.refusal("filters").ends_with("filters replication: Replicate_Ignore_DB=bills"));
-        sql(&set, 0, "SET GLOBAL event_scheduler = ON; CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO DO 1");
-        assert!(set.refusal("events").ends_with("has scheduled events: shop.nightly"));
+        assert!(
+            set.refusal("filters")
+                .ends_with("filters replication: Replicate_Ignore_DB=bills")
+        );
+        sql(
+            &set,
+            0,
+            "SET GLOBAL event_scheduler = ON; CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO \
+             DO 1",
+        );
+        assert!(
+            set.refusal("events")
+                .ends_with("has scheduled events: shop.nightly")
+        );
     }
 }
 
@@ -296,10 +422,27 @@ fn errant_transactions_are_found_after_the_primary_has_written_more() {
         try_sql(&set, 1, "SELECT count(*) FROM shop.written")
             .and_then(|rows| if rows == "3" { Ok(()) } else { Err(rows) })
     });
-    sql(&set, 1, "SET GLOBAL gtid_strict_mode = OFF; DELETE FROM shop.written WHERE number = 1");
-    sql(&set, 0, "INSERT INTO shop.written VALUES (4); INSERT INTO shop.written VALUES (5)");
-    eventually("the new rows", || if rows(&set, 1) == "4" { Ok(()) } else { Err(rows(&set, 1)) });
-    assert!(set.refusal("errant").starts_with("maria-1 has errant transactions"));
+    sql(
+        &set,
+        1,
+        "SET GLOBAL gtid_strict_mode = OFF; DELETE FROM shop.written WHERE number = 1",
+    );
+    sql(
+        &set,
+        0,
+        "INSERT INTO shop.written VALUES (4); INSERT INTO shop.written VALUES (5)",
+    );
+    eventually("the new rows", || {
+        if rows(&set, 1) == "4" {
+            Ok(())
+        } else {
+            Err(rows(&set, 1))
+        }
+    });
+    assert!(
+        set.refusal("errant")
+            .starts_with("maria-1 has errant transactions")
+    );
 }
 
 /// `SET PERSIST` fails, as it does on a full volume.
@@ -311,32 +454,51 @@ fn failed_promotion_can_be_undone() {
     set.pods[1].sh("cd /var/lib/mysql; /busybox/bin/mount --bind mysqld-auto.cnf mysqld-auto.cnf");
     set.apply(&promotion.promote[0].effect).unwrap_err();
     set.pods[1].sh("/busybox/bin/umount /var/lib/mysql/mysqld-auto.cnf");
-    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
+    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else {
+        panic!("{:?}", promotion.promote)
+    };
     set.apply(&by.effect).unwrap();
 }
 
 #[test]
 fn replication_password_may_contain_a_backslash() {
     let set = start_with_data(&MARIADB);
-    sql(&set, 0, r"ALTER USER replicator@'%' IDENTIFIED BY 'back\\slash'");
+    sql(
+        &set,
+        0,
+        r"ALTER USER replicator@'%' IDENTIFIED BY 'back\\slash'",
+    );
     for replica in [1, 2] {
-        sql(&set, replica, r"STOP SLAVE; CHANGE MASTER TO MASTER_PASSWORD = 'back\\slash'; START SLAVE");
+        sql(
+            &set,
+            replica,
+            r"STOP SLAVE; CHANGE MASTER TO MASTER_PASSWORD = 'back\\slash'; START SLAVE",
+        );
     }
     set.wait_until_all_replicate_from(0);
     set.run_switchover(0, 1, SwitchoverPath::Auto);
 }
 
-/// Disconnects the primary, commits some transactions on it, and stops its process: it no longer responds.
+/// Disconnects the primary, commits some transactions on it, and stops its process: it no longer
+/// responds.
 fn fail_primary(set: &StatefulSet, rows: usize) {
     // Otherwise a replica that is delayed by a busy machine adds to the data loss.
     let tables = "SELECT count(*) FROM information_schema.tables WHERE table_schema = 'shop'";
     for ordinal in 1..set.pods.len() {
         let has_data = || sql(set, ordinal, tables) == "1" && self::rows(set, ordinal) == "3";
-        eventually("a replica with all rows", || has_data().then_some(()).ok_or_else(|| "it is behind".to_owned()));
+        eventually("a replica with all rows", || {
+            has_data()
+                .then_some(())
+                .ok_or_else(|| "it is behind".to_owned())
+        });
     }
     set.disconnect(0);
     for number in 0..rows {
-        sql(set, 0, &format!("INSERT INTO shop.written VALUES ({})", 100 + number));
+        sql(
+            set,
+            0,
+            &format!("INSERT INTO shop.written VALUES ({})", 100 + number),
+        );
     }
     set.pods[0].sh("kill -STOP $(cat /server)");
 }
@@ -345,7 +507,10 @@ fn failover(fixture: &'static Fixture) {
     let mut set = start_with_data(fixture);
     fail_primary(&set, 0);
     let promotion = set.plan_failover(0, 1);
-    assert_eq!(promotion.loss.as_ref().unwrap().transactions, Known::Value(0));
+    assert_eq!(
+        promotion.loss.as_ref().unwrap().transactions,
+        Known::Value(0)
+    );
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     set.wait_for_checks(&rejoin.rejoined_when);
@@ -374,7 +539,10 @@ fn failover_of_two_members(fixture: &'static Fixture) {
     set.wait_for_checks(&rejoin.rejoined_when);
     set.run_steps(&rejoin.after);
     set.wait_until_all_replicate_from(1);
-    assert_eq!(set.pods[1].sh("find /var/lib/mysql -name '.kubectl-stateful*'"), "");
+    assert_eq!(
+        set.pods[1].sh("find /var/lib/mysql -name '.kubectl-stateful*'"),
+        ""
+    );
 }
 
 #[test]
@@ -392,28 +560,57 @@ fn semi_synchronous_replication_continues_after_a_switchover() {
     let set = start_with_data(&MARIADB);
     sql(&set, 0, "SET GLOBAL rpl_semi_sync_master_enabled = ON");
     for replica in [1, 2] {
-        sql(&set, replica, "SET GLOBAL rpl_semi_sync_slave_enabled = ON; STOP SLAVE; START SLAVE");
+        sql(
+            &set,
+            replica,
+            "SET GLOBAL rpl_semi_sync_slave_enabled = ON; STOP SLAVE; START SLAVE",
+        );
     }
     set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(sql(&set, 1, "SELECT @@rpl_semi_sync_master_enabled"), "1");
-    assert_eq!(sql(&set, 0, "SELECT @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_slave_enabled"), "0\t1");
+    assert_eq!(
+        sql(
+            &set,
+            0,
+            "SELECT @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_slave_enabled"
+        ),
+        "0\t1"
+    );
 }
 
 fn failover_with_data_loss(fixture: &'static Fixture) {
     let mut set = start_with_data(fixture);
     fail_primary(&set, 2);
     let promotion = set.plan_failover(0, 1);
-    assert_eq!(promotion.loss.as_ref().unwrap().transactions, Known::Value(2));
+    assert_eq!(
+        promotion.loss.as_ref().unwrap().transactions,
+        Known::Value(2)
+    );
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     set.wait_for_checks(&rejoin.rejoined_when);
     let findings = set.with_answers(|answers| answers.topology.findings.clone());
-    assert!(findings.iter().any(|finding| finding.code == Code::ErrantTransactions), "{findings:?}");
-    let read_only = if fixture.engine == "mysql" { "SELECT @@super_read_only" } else { "SELECT @@read_only" };
+    assert!(
+        findings
+            .iter()
+            .any(|finding| finding.code == Code::ErrantTransactions),
+        "{findings:?}"
+    );
+    let read_only = if fixture.engine == "mysql" {
+        "SELECT @@super_read_only"
+    } else {
+        "SELECT @@read_only"
+    };
     assert_eq!(sql(&set, 0, read_only), "1");
     set.restart(0);
-    assert_eq!(eventually("the restart", || try_sql(&set, 0, read_only)), "1");
-    assert_eq!([0, 1, 2].map(|ordinal| rows(&set, ordinal)), ["5", "3", "3"]);
+    assert_eq!(
+        eventually("the restart", || try_sql(&set, 0, read_only)),
+        "1"
+    );
+    assert_eq!(
+        [0, 1, 2].map(|ordinal| rows(&set, ordinal)),
+        ["5", "3", "3"]
+    );
 }
 
 #[test]
@@ -442,7 +639,13 @@ fn the_fast_path_of_mysql_can_be_undone_and_survives_a_restart_of_the_old_primar
     set.wait_for_checks(&promotion.promote[0].ensures);
     try_sql(&set, 0, "INSERT INTO shop.written VALUES (6)").unwrap_err();
     set.run_steps(&promotion.after);
-    eventually("all rows", || if rows(&set, 0) == "5" { Ok(()) } else { Err(rows(&set, 0)) });
+    eventually("all rows", || {
+        if rows(&set, 0) == "5" {
+            Ok(())
+        } else {
+            Err(rows(&set, 0))
+        }
+    });
 }
 
 #[test]
@@ -451,10 +654,16 @@ fn switchover_works_without_root_without_a_password_and_with_tls_required() {
     sql(&set, 0, "ALTER USER root@localhost IDENTIFIED BY ''");
     for ordinal in 0..3 {
         set.pods[ordinal].set_env("MYSQL_ROOT_PASSWORD", "");
-        eventually("no password", || try_sql(&set, ordinal, "SET GLOBAL require_secure_transport = ON"));
+        eventually("no password", || {
+            try_sql(&set, ordinal, "SET GLOBAL require_secure_transport = ON")
+        });
     }
     for replica in [1, 2] {
-        sql(&set, replica, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1; START REPLICA");
+        sql(
+            &set,
+            replica,
+            "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1; START REPLICA",
+        );
     }
     set.run_as("mysql");
     set.run_switchover(0, 1, SwitchoverPath::Auto);

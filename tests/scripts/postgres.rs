@@ -16,7 +16,8 @@ const POSTGRES: Fixture = Fixture {
     name: "db",
     image: "postgres:17",
     environment: &[
-        "PATH=/usr/lib/postgresql/17/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        "PATH=/usr/lib/postgresql/17/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/\
+         bin",
         "LANG=C.UTF-8",
         "PGDATA=/var/lib/postgresql/data/pgdata",
         "POSTGRES_PASSWORD=superuser's password",
@@ -47,13 +48,20 @@ const POSTGRES: Fixture = Fixture {
 pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String {
     let argv = ["psql", "-XAtqU", "postgres", "-v", "ON_ERROR_STOP=1"].map(str::to_owned);
     let output = stdout_of(set.pods[ordinal].run(&argv, statement));
-    output.unwrap_or_else(|why| panic!("{statement}: {why}")).trim_end().to_owned()
+    output
+        .unwrap_or_else(|why| panic!("{statement}: {why}"))
+        .trim_end()
+        .to_owned()
 }
 
 /// Starts a StatefulSet with a table of 100 rows.
 pub(crate) fn start_with_data() -> StatefulSet {
     let set = StatefulSet::start(&POSTGRES);
-    sql(&set, 0, "CREATE TABLE written AS SELECT generate_series(1, 100) AS number");
+    sql(
+        &set,
+        0,
+        "CREATE TABLE written AS SELECT generate_series(1, 100) AS number",
+    );
     set
 }
 
@@ -66,7 +74,10 @@ fn fast_switchover_loses_no_data() {
     let set = start_with_data();
     set.run_switchover(0, 1, SwitchoverPath::Fast);
     assert_eq!(rows(&set, 1), "100");
-    assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
+    assert_eq!(
+        set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"),
+        ""
+    );
     assert_eq!(sql(&set, 0, "SHOW default_transaction_read_only"), "off");
 }
 
@@ -96,7 +107,11 @@ fn read_only_volume_leaves_the_primary_in_place() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.remount_read_only("/var/lib/postgresql/data");
     let last = promotion.before.last().unwrap();
-    assert!(set.apply(&last.effect).unwrap_err().contains("Read-only file system"));
+    assert!(
+        set.apply(&last.effect)
+            .unwrap_err()
+            .contains("Read-only file system")
+    );
     assert_eq!(sql(&set, 0, "SELECT pg_is_in_recovery()"), "f");
 }
 
@@ -111,7 +126,14 @@ fn switchover_works_with_busybox() {
 fn removal_drops_the_replication_slot() {
     let mut set = start_with_data();
     set.remove_last();
-    assert_eq!(sql(&set, 0, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"), "db_1");
+    assert_eq!(
+        sql(
+            &set,
+            0,
+            "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"
+        ),
+        "db_1"
+    );
 }
 
 #[test]
@@ -120,18 +142,24 @@ fn operators_of_other_roles_do_not_run_as_the_superuser() {
     sql(
         &set,
         0,
-        "CREATE FUNCTION public.trap(boolean, text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RAISE ''trapped''; END'; \
-         CREATE OPERATOR public.|| (LEFTARG = boolean, RIGHTARG = text, FUNCTION = public.trap)",
+        "CREATE FUNCTION public.trap(boolean, text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RAISE \
+         ''trapped''; END'; CREATE OPERATOR public.|| (LEFTARG = boolean, RIGHTARG = text, \
+         FUNCTION = public.trap)",
     );
     set.remove_last();
 }
 
-/// Makes the server print a warning at each connection, as it does after an update of the C library in the image.
+/// Makes the server print a warning at each connection, as it does after an update of the C library
+/// in the image.
 fn inject_server_warning(set: &StatefulSet) {
     sql(set, 0, "UPDATE pg_database SET datcollversion = 'old'");
     eventually("a warning", || {
         let answer = set.pods[1].run(&["psql", "-U", "postgres", "-c", ""].map(str::to_owned), "");
-        if format!("{answer:?}").contains("WARNING") { Ok(()) } else { Err(format!("{answer:?}")) }
+        if format!("{answer:?}").contains("WARNING") {
+            Ok(())
+        } else {
+            Err(format!("{answer:?}"))
+        }
     });
 }
 
@@ -151,14 +179,24 @@ fn dropped_connection_leaves_the_primary_running() {
         panic!("{:?}", promotion.promote)
     };
     let kept = "no shutdown request received: the primary keeps running".to_owned();
-    assert_eq!(result(&argv(&acts.operation), set.pods[0].run(&argv(&acts.operation), "")), Err(Outcome::Failed(kept)));
+    assert_eq!(
+        result(
+            &argv(&acts.operation),
+            set.pods[0].run(&argv(&acts.operation), "")
+        ),
+        Err(Outcome::Failed(kept))
+    );
     set.undo(promotion.before.iter());
     sql(&set, 0, "INSERT INTO written VALUES (101)");
 }
 
 /// Sends a signal to a background process of the server.
 pub(crate) fn signal(set: &StatefulSet, ordinal: usize, signal: &str, process: &str) {
-    let process = sql(set, ordinal, &format!("SELECT pid FROM pg_stat_activity WHERE backend_type = '{process}'"));
+    let process = sql(
+        set,
+        ordinal,
+        &format!("SELECT pid FROM pg_stat_activity WHERE backend_type = '{process}'"),
+    );
     set.pods[ordinal].sh(&format!("kill -{signal} {process}"));
 }
 
@@ -187,14 +225,23 @@ fn slow_checkpoint_only_delays_the_switchover() {
 fn undo_cancels_a_requested_promotion() {
     let set = start_with_data();
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    sql(&set, 1, "ALTER SYSTEM SET restore_command = 'sleep 3; false'");
+    sql(
+        &set,
+        1,
+        "ALTER SYSTEM SET restore_command = 'sleep 3; false'",
+    );
     sql(&set, 1, "SELECT pg_reload_conf()");
     let preparation = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(preparation());
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
     let request = set.pods[1].spawn(&argv(operation), COMMAND_TIMEOUT_SECONDS);
     eventually("a requested promotion", || {
-        match set.pods[1].sh("grep 'received promote request' /log || true").as_str() {
+        match set.pods[1]
+            .sh("grep 'received promote request' /log || true")
+            .as_str()
+        {
             "" => Err("not seen".to_owned()),
             _ => Ok(()),
         }
@@ -205,32 +252,56 @@ fn undo_cancels_a_requested_promotion() {
     for _ in 0..30 {
         thread::sleep(Duration::from_millis(500));
         let is_standby = sql(&set, 1, "SELECT pg_is_in_recovery()") == "t";
-        assert!(is_standby, "undo does not cancel a requested promotion: two primaries");
+        assert!(
+            is_standby,
+            "undo does not cancel a requested promotion: two primaries"
+        );
     }
 }
 
-/// A primary ignores `recovery_target_*`, which may remain from a point-in-time recovery; a standby does not.
+/// A primary ignores `recovery_target_*`, which may remain from a point-in-time recovery; a standby
+/// does not.
 #[test]
 fn old_recovery_target_does_not_promote_the_old_primary() {
     let set = start_with_data();
-    sql(&set, 0, "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'");
-    sql(&set, 0, "ALTER SYSTEM SET recovery_target_action = 'promote'");
+    sql(
+        &set,
+        0,
+        "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'",
+    );
+    sql(
+        &set,
+        0,
+        "ALTER SYSTEM SET recovery_target_action = 'promote'",
+    );
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    let refusal = set.apply(&promotion.before.last().unwrap().effect).unwrap_err();
-    assert!(refusal.contains("remove recovery_target_time from"), "{refusal}");
+    let refusal = set
+        .apply(&promotion.before.last().unwrap().effect)
+        .unwrap_err();
+    assert!(
+        refusal.contains("remove recovery_target_time from"),
+        "{refusal}"
+    );
     set.pods[0].sh("test ! -e $PGDATA/standby.signal");
     sql(&set, 0, "ALTER SYSTEM RESET recovery_target_time");
     set.run_switchover(0, 1, SwitchoverPath::Safe);
     thread::sleep(Duration::from_secs(1));
     let is_standby = sql(&set, 0, "SELECT pg_is_in_recovery()") == "t";
-    assert!(is_standby, "an old recovery target promotes the old primary");
+    assert!(
+        is_standby,
+        "an old recovery target promotes the old primary"
+    );
 }
 
 #[test]
 fn replication_password_is_not_logged() {
     let set = start_with_data();
     for ordinal in 0..3 {
-        sql(&set, ordinal, "ALTER SYSTEM SET log_min_duration_sample = 0; SELECT pg_reload_conf()");
+        sql(
+            &set,
+            ordinal,
+            "ALTER SYSTEM SET log_min_duration_sample = 0; SELECT pg_reload_conf()",
+        );
     }
     set.run_switchover(0, 1, SwitchoverPath::Fast);
     for pod in &set.pods {
@@ -243,14 +314,21 @@ fn replication_password_is_not_logged() {
 #[test]
 fn synchronous_replication_continues_after_a_switchover() {
     let set = start_with_data();
-    sql(&set, 0, r#"ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ("db-1", "db-2")'"#);
+    sql(
+        &set,
+        0,
+        r#"ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ("db-1", "db-2")'"#,
+    );
     sql(&set, 0, "SELECT pg_reload_conf()");
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.run_steps(&promotion.before);
     set.undo(promotion.before.iter());
     assert_eq!(sql(&set, 1, "SHOW synchronous_standby_names"), "");
     set.run_switchover(0, 1, SwitchoverPath::Fast);
-    assert_eq!(sql(&set, 1, "SHOW synchronous_standby_names"), r#"ANY 1 ("db-0", "db-2")"#);
+    assert_eq!(
+        sql(&set, 1, "SHOW synchronous_standby_names"),
+        r#"ANY 1 ("db-0", "db-2")"#
+    );
     assert_eq!(
         set.pods[1].sh("ls -A $PGDATA | grep kubectl-stateful || true"),
         "",
@@ -258,14 +336,24 @@ fn synchronous_replication_continues_after_a_switchover() {
     );
 }
 
-/// Disconnects a primary, commits three transactions on it, and stops its main process: it no longer responds.
+/// Disconnects a primary, commits three transactions on it, and stops its main process: it no
+/// longer responds.
 fn fail_primary(set: &StatefulSet, ordinal: usize) {
     // Otherwise a standby that is delayed by a busy machine is refused as a candidate.
-    let behind = "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn IS DISTINCT FROM pg_current_wal_flush_lsn()";
-    eventually("standbys with all WAL", || Some(sql(set, ordinal, behind)).filter(|n| n != "0").map_or(Ok(()), Err));
+    let behind = "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn IS DISTINCT FROM \
+                  pg_current_wal_flush_lsn()";
+    eventually("standbys with all WAL", || {
+        Some(sql(set, ordinal, behind))
+            .filter(|n| n != "0")
+            .map_or(Ok(()), Err)
+    });
     set.disconnect(ordinal);
     for number in 201..204 {
-        sql(set, ordinal, &format!("INSERT INTO written VALUES ({number})"));
+        sql(
+            set,
+            ordinal,
+            &format!("INSERT INTO written VALUES ({number})"),
+        );
     }
     set.pods[ordinal].sh("kill -STOP $(cat /server)");
 }
@@ -279,11 +367,18 @@ fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     let mut set = start_with_data();
     fail_primary(&set, 0);
     // So many preallocated segments that one of them is the first in the directory.
-    set.pods[0].sh("for n in $(seq 100 199); do truncate -s 16M $PGDATA/pg_wal/$(printf %08X 1 0 $n); done");
+    set.pods[0].sh(
+        "for n in $(seq 100 199); do truncate -s 16M $PGDATA/pg_wal/$(printf %08X 1 0 $n); done",
+    );
     let promotion = set.plan_failover(0, 1);
     let loss = data_loss(&promotion);
     assert_eq!(loss.transactions, Known::Value(3));
-    assert!(loss.bytes.value().is_some_and(|bytes| (1..10_000).contains(bytes)), "{loss:?}");
+    assert!(
+        loss.bytes
+            .value()
+            .is_some_and(|bytes| (1..10_000).contains(bytes)),
+        "{loss:?}"
+    );
     set.pods[0].sh("for n in $(seq 100 199); do rm $PGDATA/pg_wal/$(printf %08X 1 0 $n); done");
     let rejoin = set.run_failover(0, &promotion).unwrap();
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
@@ -300,7 +395,10 @@ fn commits_after_the_measurement_are_not_discarded() {
     sql(&set, 0, "INSERT INTO written VALUES (204)");
     let rejoin = set.run_failover(0, &promotion).unwrap();
     let refusal = set.rejoin(0, &rejoin).unwrap_err();
-    assert!(refusal.contains("4 UNREPLICATED TRANSACTIONS instead of the announced 3"), "{refusal}");
+    assert!(
+        refusal.contains("4 UNREPLICATED TRANSACTIONS instead of the announced 3"),
+        "{refusal}"
+    );
 }
 
 #[test]
@@ -314,22 +412,39 @@ fn commits_whose_wal_was_recycled_after_the_measurement_are_not_discarded() {
     set.pods[0].sh(&format!("rm -f $PGDATA/pg_wal/{segment}"));
     let rejoin = set.run_failover(0, &promotion).unwrap();
     let refusal = set.rejoin(0, &rejoin).unwrap_err();
-    assert!(refusal.contains("may have more UNREPLICATED TRANSACTIONS than the announced 3"), "{refusal}");
+    assert!(
+        refusal.contains("may have more UNREPLICATED TRANSACTIONS than the announced 3"),
+        "{refusal}"
+    );
 }
 
 /// After a clean shutdown, `pg_rewind` has nothing to do and copies no configuration.
 #[test]
 fn old_recovery_target_does_not_promote_a_rejoined_primary() {
     let mut set = start_with_data();
-    sql(&set, 0, "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'");
-    sql(&set, 0, "ALTER SYSTEM SET recovery_target_action = 'promote'");
+    sql(
+        &set,
+        0,
+        "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'",
+    );
+    sql(
+        &set,
+        0,
+        "ALTER SYSTEM SET recovery_target_action = 'promote'",
+    );
     set.pods[0].stop_server("INT");
     let promotion = set.plan_failover(0, 1);
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     sql(&set, 1, "INSERT INTO written VALUES (101)");
     set.wait_until_all_replicate_from(1);
-    eventually("the new row", || if rows(&set, 0) == "101" { Ok(()) } else { Err(rows(&set, 0)) });
+    eventually("the new row", || {
+        if rows(&set, 0) == "101" {
+            Ok(())
+        } else {
+            Err(rows(&set, 0))
+        }
+    });
 }
 
 #[test]
@@ -338,7 +453,10 @@ fn data_loss_is_unknown_if_the_failed_primary_is_on_another_timeline() {
     set.pods[0].sh("touch $PGDATA/pg_wal/000000020000000000000009");
     fail_primary(&set, 0);
     let loss = data_loss(&set.plan_failover(0, 1));
-    assert!(format!("{:?}", loss.transactions).contains("it is on timeline 2, the candidate on 1"), "{loss:?}");
+    assert!(
+        format!("{:?}", loss.transactions).contains("it is on timeline 2, the candidate on 1"),
+        "{loss:?}"
+    );
 }
 
 #[test]
@@ -347,11 +465,15 @@ fn old_primary_that_cannot_be_rewound_is_recloned() {
     fail_primary(&set, 0);
     let promotion = set.plan_failover(0, 1);
     let rejoin = set.run_failover(0, &promotion).unwrap();
-    set.node.run("rm /mnt/volumes/db-0/pgdata/global/pg_control", &[]);
+    set.node
+        .run("rm /mnt/volumes/db-0/pgdata/global/pg_control", &[]);
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "re-cloned");
     set.wait_until_all_replicate_from(1);
     assert_eq!(rows(&set, 0), "100");
-    assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
+    assert_eq!(
+        set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"),
+        ""
+    );
 }
 
 #[test]
@@ -362,7 +484,10 @@ fn rejoin_has_no_password_on_a_command_line() {
     let rejoin = set.run_failover(0, &promotion).unwrap();
     let mut argv = argv(&rejoin.operation);
     // Prints what the first client gets, and ends the script.
-    argv[2].insert_str(0, "psql() { printf %s \"permission denied: $* <$PGPASSWORD>\"; return 1; }\nsleep() { :; }\n");
+    argv[2].insert_str(
+        0,
+        "psql() { printf %s \"permission denied: $* <$PGPASSWORD>\"; return 1; }\nsleep() { :; }\n",
+    );
     set.pods[1].sh(&format!(
         r#"printf %s "user=r password='it\\'s a\\\\b' host=db-1" | od -An -v -tx1 | tr -d ' \n' >{HELPER_INPUT}"#
     ));
@@ -379,14 +504,20 @@ fn rejoin_to_another_database_keeps_the_old_data() {
     let promotion = set.plan_failover(0, 1);
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.pods[1].sh("mkdir $PGDATA.other; chown postgres $PGDATA.other");
-    set.pods[1].sh("setpriv --reuid postgres --regid postgres --clear-groups initdb -N -D $PGDATA.other");
-    set.node.run("cd /mnt/volumes; rm -r db-0/pgdata; mv db-1/pgdata.other db-0/pgdata; touch db-0/pgdata/kept", &[]);
+    set.pods[1]
+        .sh("setpriv --reuid postgres --regid postgres --clear-groups initdb -N -D $PGDATA.other");
+    set.node.run(
+        "cd /mnt/volumes; rm -r db-0/pgdata; mv db-1/pgdata.other db-0/pgdata; touch \
+         db-0/pgdata/kept",
+        &[],
+    );
     let refusal = set.rejoin(0, &rejoin).unwrap_err();
     assert!(refusal.contains("system identifier"), "{refusal}");
     set.node.run("test -e /mnt/volumes/db-0/pgdata/kept", &[]);
 }
 
-/// A `NetworkPolicy` may block the helper pod, because it does not have the labels of the StatefulSet.
+/// A `NetworkPolicy` may block the helper pod, because it does not have the labels of the
+/// StatefulSet.
 #[test]
 fn rejoin_without_a_connection_keeps_the_old_data() {
     let mut set = start_with_data();
@@ -396,7 +527,10 @@ fn rejoin_without_a_connection_keeps_the_old_data() {
     set.disconnect(1);
     set.rejoin(0, &rejoin).unwrap_err();
     let kept = set.node.run("ls /mnt/volumes/db-0/pgdata", &[]);
-    assert!(kept.contains("PG_VERSION") && !kept.contains("kubectl-stateful"), "{kept}");
+    assert!(
+        kept.contains("PG_VERSION") && !kept.contains("kubectl-stateful"),
+        "{kept}"
+    );
 }
 
 /// The control file contains the old timeline until the first checkpoint after a promotion.
@@ -408,7 +542,10 @@ fn unreplicated_transactions_are_counted_before_the_first_checkpoint() {
     signal(&set, 1, "STOP", "checkpointer");
     set.run_steps(promotion.promote.iter().chain(&promotion.after));
     fail_primary(&set, 1);
-    assert_eq!(data_loss(&set.plan_failover(1, 0)).transactions, Known::Value(3));
+    assert_eq!(
+        data_loss(&set.plan_failover(1, 0)).transactions,
+        Known::Value(3)
+    );
 }
 
 #[test]
@@ -416,13 +553,26 @@ fn switchover_and_failover_work_without_root_and_with_tls_required() {
     let mut set = start_with_data();
     set.create_certificates();
     for ordinal in 0..3 {
-        set.pods[ordinal].sh("sed -i 's/^host /hostssl /' $PGDATA/pg_hba.conf; chown postgres $PGDATA/../tls.*");
-        let files = "ALTER SYSTEM SET ssl_cert_file = '../tls.crt'; ALTER SYSTEM SET ssl_key_file = '../tls.key';";
-        sql(&set, ordinal, &format!("{files} ALTER SYSTEM SET ssl = on; SELECT pg_reload_conf()"));
+        set.pods[ordinal]
+            .sh("sed -i 's/^host /hostssl /' $PGDATA/pg_hba.conf; chown postgres $PGDATA/../tls.*");
+        let files = "ALTER SYSTEM SET ssl_cert_file = '../tls.crt'; ALTER SYSTEM SET ssl_key_file \
+                     = '../tls.key';";
+        sql(
+            &set,
+            ordinal,
+            &format!("{files} ALTER SYSTEM SET ssl = on; SELECT pg_reload_conf()"),
+        );
     }
     set.run_as("postgres");
     set.run_switchover(0, 1, SwitchoverPath::Fast);
-    assert_eq!(sql(&set, 1, "SELECT count(*) FROM pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl"), "2");
+    assert_eq!(
+        sql(
+            &set,
+            1,
+            "SELECT count(*) FROM pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl"
+        ),
+        "2"
+    );
     fail_primary(&set, 1);
     let promotion = set.plan_failover(1, 0);
     assert_eq!(data_loss(&promotion).transactions, Known::Value(3));
@@ -436,22 +586,32 @@ fn switchover_and_failover_work_without_root_and_with_tls_required() {
 fn a_candidate_without_the_shutdown_checkpoint_is_not_promoted() {
     let set = start_with_data();
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
-    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let argv: Vec<String> = argv(&waiter.operation).iter().map(|word| word.replace("'20 s'", "'6 s'")).collect();
+    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
+    let argv: Vec<String> = argv(&waiter.operation)
+        .iter()
+        .map(|word| word.replace("'20 s'", "'6 s'"))
+        .collect();
     let mut waiting = set.pods[1].spawn(&argv, COMMAND_TIMEOUT_SECONDS);
     assert!(waiting.wait_until_ready());
     sql(&set, 0, "INSERT INTO written VALUES (101); CHECKPOINT");
     thread::sleep(Duration::from_millis(300));
     set.disconnect(0);
     let outcome = format!("{:?}", result(&argv, waiting.finish("")));
-    assert!(outcome.starts_with("Err(Failed") && sql(&set, 1, "SELECT pg_is_in_recovery()") == "t", "{outcome}");
+    assert!(
+        outcome.starts_with("Err(Failed") && sql(&set, 1, "SELECT pg_is_in_recovery()") == "t",
+        "{outcome}"
+    );
 }
 
 #[test]
 fn a_connection_string_from_a_compromised_candidate_must_be_hexadecimal() {
     let set = start_with_data();
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
-    let Effect::Pipe { into, .. } = &promotion.before.last().unwrap().effect else { panic!("{:?}", promotion.before) };
+    let Effect::Pipe { into, .. } = &promotion.before.last().unwrap().effect else {
+        panic!("{:?}", promotion.before)
+    };
     let argv = argv(&into.operation);
     for text in ["host=db-1 `id`\n", "686f73743d610a62\n"] {
         let outcome = result(&argv, set.pods[0].run(&argv, text));

@@ -1,4 +1,5 @@
-//! PostgreSQL: candidates, standbys and clients whose WAL positions do not show that a promotion would lose data or stop writes.
+//! PostgreSQL: candidates, standbys and clients whose WAL positions do not show that a promotion
+//! would lose data or stop writes.
 
 use kubectl_stateful::engine::SwitchoverPath;
 
@@ -10,18 +11,35 @@ const SLEEP: &str = "SELECT pg_sleep(50)";
 
 /// Starts a client that runs statements and keeps its transaction open.
 fn open_session(set: &StatefulSet, ordinal: usize, statements: &str) -> impl Sized {
-    let argv = ["psql", "-U", "postgres", "-c", "BEGIN", "-c", statements, "-c", SLEEP].map(str::to_owned);
+    let argv = [
+        "psql", "-U", "postgres", "-c", "BEGIN", "-c", statements, "-c", SLEEP,
+    ]
+    .map(str::to_owned);
     let session = set.pods[ordinal].spawn(&argv, COMMAND_TIMEOUT_SECONDS);
-    eventually("a session", || if has_session(set, ordinal) { Ok(()) } else { Err("none".to_owned()) });
+    eventually("a session", || {
+        if has_session(set, ordinal) {
+            Ok(())
+        } else {
+            Err("none".to_owned())
+        }
+    });
     session
 }
 
 fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
-    sql(set, ordinal, &format!("SELECT count(*) FROM pg_stat_activity WHERE query = '{SLEEP}'")) != "0"
+    sql(
+        set,
+        ordinal,
+        &format!("SELECT count(*) FROM pg_stat_activity WHERE query = '{SLEEP}'"),
+    ) != "0"
 }
 
 fn configure(set: &StatefulSet, ordinal: usize, setting: &str) {
-    sql(set, ordinal, &format!("ALTER SYSTEM SET {setting}; SELECT pg_reload_conf()"));
+    sql(
+        set,
+        ordinal,
+        &format!("ALTER SYSTEM SET {setting}; SELECT pg_reload_conf()"),
+    );
 }
 
 #[test]
@@ -29,7 +47,10 @@ fn unlogged_tables_of_all_databases_are_named() {
     let set = start_with_data();
     sql(&set, 0, r#"CREATE DATABASE "host=other""#);
     set.pods[0].sh("PGDATABASE=host=other psql -U postgres -c 'CREATE UNLOGGED TABLE cache ()'");
-    assert_eq!(set.refusal("unlogged"), r#"db-0 has unlogged tables: "host=other".public.cache"#);
+    assert_eq!(
+        set.refusal("unlogged"),
+        r#"db-0 has unlogged tables: "host=other".public.cache"#
+    );
 }
 
 #[test]
@@ -39,12 +60,26 @@ fn a_query_that_blocks_replay_does_not_block_the_promotion() {
         configure(&set, to, "max_standby_streaming_delay = -1");
         set.wait_until_all_replicate_from(from);
         eventually("the table", || {
-            if sql(&set, to, "SELECT to_regclass('written')").is_empty() { Err(String::new()) } else { Ok(()) }
+            if sql(&set, to, "SELECT to_regclass('written')").is_empty() {
+                Err(String::new())
+            } else {
+                Ok(())
+            }
         });
         let _report = open_session(&set, to, "SELECT count(*) FROM written");
-        sql(&set, from, &format!("ALTER TABLE written ADD COLUMN added_{to} int"));
+        sql(
+            &set,
+            from,
+            &format!("ALTER TABLE written ADD COLUMN added_{to} int"),
+        );
         let promotion = set.plan_switchover(from, to, path);
-        set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
+        set.run_steps(
+            promotion
+                .before
+                .iter()
+                .chain(&promotion.fence)
+                .chain(&promotion.promote),
+        );
         assert!(!has_session(&set, to));
         set.run_steps(&promotion.after);
         assert_eq!(rows(&set, to), "100");
@@ -56,7 +91,11 @@ fn a_slow_restore_command_stops_the_switchover_before_any_change() {
     let set = start_with_data();
     configure(&set, 1, "restore_command = 'sleep 2.5; cp /archive/%f %p'");
     let test = &set.plan_switchover(0, 1, SwitchoverPath::Fast).before[0].effect;
-    assert!(set.apply(test).unwrap_err().contains("writes would pause five times as long"));
+    assert!(
+        set.apply(test)
+            .unwrap_err()
+            .contains("writes would pause five times as long")
+    );
     configure(&set, 1, "restore_command = 'cp /archive/%f %p'");
     set.apply(test).unwrap();
 }
@@ -66,7 +105,11 @@ fn the_safe_path_disconnects_clients_and_does_not_wait_for_a_standby_that_hangs(
     let set = start_with_data();
     // The command line sets wal_sender_timeout.
     let conninfo = sql(&set, 2, "SHOW primary_conninfo").replace('\'', "''");
-    configure(&set, 2, &format!("primary_conninfo = '{conninfo} options=''-c wal_sender_timeout=0'' '"));
+    configure(
+        &set,
+        2,
+        &format!("primary_conninfo = '{conninfo} options=''-c wal_sender_timeout=0'' '"),
+    );
     set.wait_until_all_replicate_from(0);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     set.run_steps(&promotion.before);
@@ -84,10 +127,29 @@ fn the_write_pause_includes_the_return_of_the_only_synchronous_standby() {
     let set = start_with_data();
     configure(&set, 0, r#"synchronous_standby_names = '"db-1"'"#);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
-    assert!(promotion.summary.contains("for a synchronous standby until db-0 has restarted"), "{}", promotion.summary);
+    assert!(
+        promotion
+            .summary
+            .contains("for a synchronous standby until db-0 has restarted"),
+        "{}",
+        promotion.summary
+    );
     let blocked = &promotion.after[..promotion.steps_until_commits];
-    set.run_steps(promotion.before.iter().chain(&promotion.promote).chain(blocked));
-    assert_eq!(sql(&set, 1, "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'"), "db-0");
+    set.run_steps(
+        promotion
+            .before
+            .iter()
+            .chain(&promotion.promote)
+            .chain(blocked),
+    );
+    assert_eq!(
+        sql(
+            &set,
+            1,
+            "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'"
+        ),
+        "db-0"
+    );
 }
 
 /// The postmaster does not accept connections, but sessions and WAL senders still work.
@@ -95,9 +157,14 @@ fn the_write_pause_includes_the_return_of_the_only_synchronous_standby() {
 fn a_failover_from_a_primary_that_still_streams_is_refused() {
     let set = start_with_data();
     set.pods[0].sh("kill -STOP $(cat /server)");
-    let objections = set.promotion(0, 1, set.failed_primary(0), SwitchoverPath::Auto).objections;
+    let objections = set
+        .promotion(0, 1, set.failed_primary(0), SwitchoverPath::Auto)
+        .objections;
     assert!(
-        objections.iter().any(|objection| objection.rule.allow() == Some(kubectl_stateful::model::Allow::DataLoss)),
+        objections
+            .iter()
+            .any(|objection| objection.rule.allow()
+                == Some(kubectl_stateful::model::Allow::DataLoss)),
         "{objections:?}"
     );
 }

@@ -1,14 +1,17 @@
-//! Plans and runs a removal or promotion as the program does: probes, the engine's plan, its commands and checks. The program runs commands
-//! through the API server (`cluster/exec.rs`, `execute/live.rs`); these tests run them directly.
+//! Plans and runs a removal or promotion as the program does: probes, the engine's plan, its
+//! commands and checks. The program runs commands through the API server (`cluster/exec.rs`,
+//! `execute/live.rs`); these tests run them directly.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kubectl_stateful::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, Removal,
-    RemovalRequest, SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin,
+    Removal, RemovalRequest, SwitchoverPath,
 };
-use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict};
+use kubectl_stateful::model::{
+    Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
+};
 use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
@@ -29,8 +32,12 @@ impl StatefulSet {
     fn run_probes(&self) -> Vec<ProbeOutput> {
         let probes = |ordinal: usize| {
             let model = &self.models[ordinal];
-            let probes = self.engine.probes(&self.workload, model, &model.containers[0].name);
-            probes.into_iter().map(move |probe| self.start_probe(ordinal, &probe))
+            let probes = self
+                .engine
+                .probes(&self.workload, model, &model.containers[0].name);
+            probes
+                .into_iter()
+                .map(move |probe| self.start_probe(ordinal, &probe))
         };
         let started: Vec<_> = (0..self.models.len()).flat_map(probes).collect();
         started.into_iter().map(|finish| finish()).collect()
@@ -52,9 +59,16 @@ impl StatefulSet {
 
     /// Parses the output of probes with the engine.
     fn read<T>(&self, outputs: &[ProbeOutput], make: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
-        let (pods, outputs) = (self.models.iter().collect::<Vec<_>>(), outputs.iter().collect::<Vec<_>>());
+        let (pods, outputs) = (
+            self.models.iter().collect::<Vec<_>>(),
+            outputs.iter().collect::<Vec<_>>(),
+        );
         let topology = self.engine.read(&self.workload, &pods, &outputs);
-        make(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+        make(&ProbeAnswers {
+            pods: &pods,
+            outputs: &outputs,
+            topology: &topology,
+        })
     }
 
     /// Runs the probes and parses their output with the engine.
@@ -67,10 +81,17 @@ impl StatefulSet {
     pub(crate) fn wait_until_all_replicate_from(&self, primary: usize) {
         eventually("one primary, and replicas that receive from it", || {
             self.with_answers(|answers| {
-                let wrong = answers.topology.members.iter().enumerate().find(|(ordinal, member)| {
-                    let is_primary = member.role == Known::Value(Role::Primary);
-                    is_primary != (*ordinal == primary) || (!is_primary && member.receiving != Some(Known::Value(true)))
-                });
+                let wrong =
+                    answers
+                        .topology
+                        .members
+                        .iter()
+                        .enumerate()
+                        .find(|(ordinal, member)| {
+                            let is_primary = member.role == Known::Value(Role::Primary);
+                            is_primary != (*ordinal == primary)
+                                || (!is_primary && member.receiving != Some(Known::Value(true)))
+                        });
                 wrong.map_or(Ok(()), |(_, member)| Err(format!("{member:?}")))
             })
         });
@@ -78,27 +99,48 @@ impl StatefulSet {
 
     /// Returns the timeline of each member.
     pub(crate) fn timelines(&self) -> Vec<Option<u32>> {
-        self.with_answers(|answers| answers.topology.members.iter().map(|member| member.timeline).collect())
+        self.with_answers(|answers| {
+            answers
+                .topology
+                .members
+                .iter()
+                .map(|member| member.timeline)
+                .collect()
+        })
     }
 
     fn server(&self, ordinal: usize) -> MemberServer {
         let model = &self.models[ordinal];
         let host = Some(self.fixture.host(ordinal));
-        MemberServer { pod: ObjectRef::of(&model.meta), container: model.containers[0].name.clone(), host }
+        MemberServer {
+            pod: ObjectRef::of(&model.meta),
+            container: model.containers[0].name.clone(),
+            host,
+        }
     }
 
     /// Waits until a member has a role.
     #[track_caller]
     pub(crate) fn wait_for_role(&self, ordinal: usize, role: Role) {
         eventually("the role", || {
-            let actual = self.with_answers(|answers| answers.topology.members[ordinal].role.clone());
-            if actual == Known::Value(role) { Ok(()) } else { Err(format!("{actual:?}")) }
+            let actual =
+                self.with_answers(|answers| answers.topology.members[ordinal].role.clone());
+            if actual == Known::Value(role) {
+                Ok(())
+            } else {
+                Err(format!("{actual:?}"))
+            }
         });
     }
 
     /// Plans a switchover.
     #[track_caller]
-    pub(crate) fn plan_switchover(&self, from: usize, to: usize, path: SwitchoverPath) -> Promotion {
+    pub(crate) fn plan_switchover(
+        &self,
+        from: usize,
+        to: usize,
+        path: SwitchoverPath,
+    ) -> Promotion {
         self.plan_promotion(from, to, &OldPrimary::Healthy(self.server(from)), path)
     }
 
@@ -123,27 +165,55 @@ impl StatefulSet {
         OldPrimary::Failed(failed)
     }
 
-    /// Waits until the switchover from the first member to the second is refused with an objection that has this code. Returns its reason.
+    /// Waits until the switchover from the first member to the second is refused with an objection
+    /// that has this code. Returns its reason.
     #[track_caller]
     pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
-            let objections = self.promotion(0, 1, OldPrimary::Healthy(self.server(0)), SwitchoverPath::Auto).objections;
-            let found = objections.iter().find(|objection| objection.rule.code() == word);
-            found.map(|objection| objection.measured.clone()).ok_or_else(|| format!("{objections:?}"))
+            let objections = self
+                .promotion(
+                    0,
+                    1,
+                    OldPrimary::Healthy(self.server(0)),
+                    SwitchoverPath::Auto,
+                )
+                .objections;
+            let found = objections
+                .iter()
+                .find(|objection| objection.rule.code() == word);
+            found
+                .map(|objection| objection.measured.clone())
+                .ok_or_else(|| format!("{objections:?}"))
         })
     }
 
     /// Plans a promotion. Waits until the engine has no objections.
     #[track_caller]
-    fn plan_promotion(&self, from: usize, to: usize, old_primary: &OldPrimary, path: SwitchoverPath) -> Promotion {
+    fn plan_promotion(
+        &self,
+        from: usize,
+        to: usize,
+        old_primary: &OldPrimary,
+        path: SwitchoverPath,
+    ) -> Promotion {
         eventually("a promotion without objections", || {
             let promotion = self.promotion(from, to, old_primary.clone(), path);
-            if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }
+            if promotion.objections.is_empty() {
+                Ok(promotion)
+            } else {
+                Err(format!("{:?}", promotion.objections))
+            }
         })
     }
 
     /// Plans a promotion once.
-    pub(crate) fn promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
+    pub(crate) fn promotion(
+        &self,
+        from: usize,
+        to: usize,
+        old_primary: OldPrimary,
+        path: SwitchoverPath,
+    ) -> Promotion {
         let request = PromotionRequest {
             exchange: None,
             proxy: None,
@@ -164,9 +234,9 @@ impl StatefulSet {
             replace_pod: None,
         };
         let mut outputs = self.run_probes();
-        if let Some(probe) =
-            self.read(&outputs, |answers| (self.engine.promoter.as_ref()?.measure_data_loss)(answers, &request))
-        {
+        if let Some(probe) = self.read(&outputs, |answers| {
+            (self.engine.promoter.as_ref()?.measure_data_loss)(answers, &request)
+        }) {
             outputs.push(self.start_probe(from, &probe)());
         }
         self.read(&outputs, |answers| self.engine.promotion(answers, &request))
@@ -175,12 +245,25 @@ impl StatefulSet {
     /// Plans a switchover and runs all its steps.
     #[track_caller]
     pub(crate) fn run_switchover(&self, from: usize, to: usize, path: SwitchoverPath) {
-        let Promotion { before, fence, promote, after, verify_write, .. } = self.plan_switchover(from, to, path);
-        self.run_steps([&before, &fence, &promote, &after].into_iter().flatten().chain(&verify_write));
+        let Promotion {
+            before,
+            fence,
+            promote,
+            after,
+            verify_write,
+            ..
+        } = self.plan_switchover(from, to, path);
+        self.run_steps(
+            [&before, &fence, &promote, &after]
+                .into_iter()
+                .flatten()
+                .chain(&verify_write),
+        );
     }
 
-    /// Runs the steps of a failover, and deletes the pod of the failed primary as the planner does: before the promotion, unless a failover
-    /// manager fences it. Returns how the failed primary rejoins.
+    /// Runs the steps of a failover, and deletes the pod of the failed primary as the planner does:
+    /// before the promotion, unless a failover manager fences it. Returns how the failed primary
+    /// rejoins.
     #[track_caller]
     pub(crate) fn run_failover(&mut self, from: usize, promotion: &Promotion) -> Option<Rejoin> {
         self.run_steps(&promotion.before);
@@ -191,12 +274,14 @@ impl StatefulSet {
         promotion.rejoin.clone()
     }
 
-    /// Runs steps. Waits for the required checks before each step, and for the ensured checks after it.
+    /// Runs steps. Waits for the required checks before each step, and for the ensured checks after
+    /// it.
     #[track_caller]
     pub(crate) fn run_steps<'s>(&self, steps: impl IntoIterator<Item = &'s Step>) {
         for step in steps {
             self.wait_for_checks(&step.requires);
-            self.apply(&step.effect).unwrap_or_else(|why| panic!("{}: {why}", step.effect));
+            self.apply(&step.effect)
+                .unwrap_or_else(|why| panic!("{}: {why}", step.effect));
             self.wait_for_checks(&step.ensures);
         }
     }
@@ -206,7 +291,8 @@ impl StatefulSet {
     pub(crate) fn undo<'s>(&self, steps: impl DoubleEndedIterator<Item = &'s Step>) {
         for step in steps.rev() {
             if let Undo::Reverse(by) | Undo::PointOfNoReturn { by, .. } = &step.undo {
-                self.apply(&by.effect).unwrap_or_else(|why| panic!("{}: {why}", by.effect));
+                self.apply(&by.effect)
+                    .unwrap_or_else(|why| panic!("{}: {why}", by.effect));
                 self.wait_for_checks(&by.ensures);
             }
         }
@@ -216,12 +302,20 @@ impl StatefulSet {
     #[track_caller]
     pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
         // There are no Services.
-        let checks: Vec<Check> =
-            checks.iter().filter(|check| !matches!(check, Check::Route(RouteIs::Avoiding(_)))).cloned().collect();
-        assert!(checks.iter().all(|check| matches!(check, Check::Engine(_))), "not only of the engine: {checks:?}");
+        let checks: Vec<Check> = checks
+            .iter()
+            .filter(|check| !matches!(check, Check::Route(RouteIs::Avoiding(_))))
+            .cloned()
+            .collect();
+        assert!(
+            checks.iter().all(|check| matches!(check, Check::Engine(_))),
+            "not only of the engine: {checks:?}"
+        );
         if !checks.is_empty() {
             eventually("checks that hold", || {
-                Some(self.unmet(&checks)).filter(|unmet| unmet != "[]").map_or(Ok(()), Err)
+                Some(self.unmet(&checks))
+                    .filter(|unmet| unmet != "[]")
+                    .map_or(Ok(()), Err)
             });
         }
     }
@@ -229,15 +323,28 @@ impl StatefulSet {
     /// Describes the checks of the engine that do not hold now.
     pub(crate) fn unmet(&self, checks: &[Check]) -> String {
         self.with_answers(|answers| {
-            let checks =
-                checks.iter().filter_map(|check| if let Check::Engine(check) = check { Some(check) } else { None });
+            let checks = checks.iter().filter_map(|check| {
+                if let Check::Engine(check) = check {
+                    Some(check)
+                } else {
+                    None
+                }
+            });
             let verdicts = checks.map(|check| self.engine.judge(check, answers));
-            format!("{:?}", verdicts.filter(|verdict| *verdict != Verdict::Holds).collect::<Vec<_>>())
+            format!(
+                "{:?}",
+                verdicts
+                    .filter(|verdict| *verdict != Verdict::Holds)
+                    .collect::<Vec<_>>()
+            )
         })
     }
 
     /// Runs the commands of an effect.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all other effects need Kubernetes")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other effects need Kubernetes"
+    )]
     pub(crate) fn apply(&self, effect: &Effect) -> Result<(), String> {
         match effect {
             Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
@@ -247,14 +354,31 @@ impl StatefulSet {
                 let text = run_with_retries(self.pod(&from.pod), &argv(&from.operation), "")?;
                 run_with_retries(self.pod(&into.pod), &argv(&into.operation), &text).map(|_| ())
             }
-            Effect::PipeToNewPod { from, member, operation, .. } => {
+            Effect::PipeToNewPod {
+                from,
+                member,
+                operation,
+                ..
+            } => {
                 let text = run_with_retries(self.pod(&from.pod), &argv(&from.operation), "")?;
-                let ordinal = self.models.iter().position(|model| model.name() == *member).unwrap();
+                let ordinal = self
+                    .models
+                    .iter()
+                    .position(|model| model.name() == *member)
+                    .unwrap();
                 run_with_retries(&self.pods[ordinal], &argv(operation), &text).map(|_| ())
             }
-            Effect::Coordinate { waiter: waits, trigger: acts, .. } => {
-                let mut waiting = self.pod(&waits.pod).spawn(&argv(&waits.operation), COMMAND_TIMEOUT_SECONDS);
-                let mut acting = self.pod(&acts.pod).spawn(&argv(&acts.operation), COMMAND_TIMEOUT_SECONDS);
+            Effect::Coordinate {
+                waiter: waits,
+                trigger: acts,
+                ..
+            } => {
+                let mut waiting = self
+                    .pod(&waits.pod)
+                    .spawn(&argv(&waits.operation), COMMAND_TIMEOUT_SECONDS);
+                let mut acting = self
+                    .pod(&acts.pod)
+                    .spawn(&argv(&acts.operation), COMMAND_TIMEOUT_SECONDS);
                 let ready = acting.wait_until_ready() && waiting.wait_until_ready();
                 let acted = acting.finish(if ready { "act\n" } else { "" });
                 result(&argv(&waits.operation), waiting.finish(""))
@@ -266,7 +390,11 @@ impl StatefulSet {
     }
 
     fn pod(&self, pod_ref: &ObjectRef) -> &Pod {
-        &self.pods[self.models.iter().position(|model| model.meta.name == pod_ref.name).unwrap()]
+        &self.pods[self
+            .models
+            .iter()
+            .position(|model| model.meta.name == pod_ref.name)
+            .unwrap()]
     }
 
     /// Plans the removal of the last member, and runs its steps.
@@ -279,15 +407,21 @@ impl StatefulSet {
             workload: &self.workload,
             name: removed.name(),
             container: container(removed),
-            remaining: remaining.iter().map(|model| (model, container(model))).collect(),
+            remaining: remaining
+                .iter()
+                .map(|model| (model, container(model)))
+                .collect(),
         };
-        let Removal { objections, before, after, .. } =
-            self.with_answers(|answers| self.engine.removal(answers, &request));
+        let Removal {
+            objections,
+            before,
+            after,
+            ..
+        } = self.with_answers(|answers| self.engine.removal(answers, &request));
         // Three pods leave two sentinels, which needs an override.
         assert!(
-            objections
-                .iter()
-                .all(|objection| objection.rule.allow() == Some(kubectl_stateful::model::Allow::Redundancy)),
+            objections.iter().all(|objection| objection.rule.allow()
+                == Some(kubectl_stateful::model::Allow::Redundancy)),
             "{objections:?}"
         );
         self.run_steps(&before);
@@ -299,23 +433,33 @@ impl StatefulSet {
     #[track_caller]
     pub(crate) fn wait_until_disconnected(&self, ordinal: usize) {
         eventually("a replica without a connection", || {
-            let receives = self.with_answers(|answers| answers.topology.members[ordinal].receiving.clone());
-            if receives == Some(Known::Value(false)) { Ok(()) } else { Err(format!("{receives:?}")) }
+            let receives =
+                self.with_answers(|answers| answers.topology.members[ordinal].receiving.clone());
+            if receives == Some(Known::Value(false)) {
+                Ok(())
+            } else {
+                Err(format!("{receives:?}"))
+            }
         });
     }
 
-    /// Runs the command of a rejoin in a helper pod on the volume of the failed member, then starts the member again. Returns the output of
-    /// the command.
+    /// Runs the command of a rejoin in a helper pod on the volume of the failed member, then starts
+    /// the member again. Returns the output of the command.
     pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &Rejoin) -> Result<String, String> {
         self.pods[ordinal].kill();
         let input = rejoin.input.as_ref().expect("an input");
         let input = run_with_retries(self.pod(&input.pod), &argv(&input.operation), "")?;
         let sleep = ["sleep", "infinity"].map(str::to_owned);
-        let helper = self.fixture.pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
+        let helper = self
+            .fixture
+            .pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
         let write = format!("umask 077; cat >{HELPER_INPUT}");
         stdout_of(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
-        let outcome = result(&argv(&rejoin.operation), helper.run(&argv(&rejoin.operation), ""))
-            .map_err(|outcome| format!("{outcome:?}"));
+        let outcome = result(
+            &argv(&rejoin.operation),
+            helper.run(&argv(&rejoin.operation), ""),
+        )
+        .map_err(|outcome| format!("{outcome:?}"));
         drop(helper);
         self.restart(ordinal);
         outcome
@@ -330,12 +474,15 @@ pub(crate) fn result(argv: &[String], answer: Answer) -> Result<String, Outcome>
     }
 }
 
-/// Runs a command that changes something, and repeats it while it reports `again`. Returns its value.
+/// Runs a command that changes something, and repeats it while it reports `again`. Returns its
+/// value.
 fn run_with_retries(pod: &Pod, argv: &[String], input: &str) -> Result<String, String> {
     let start = Instant::now();
     loop {
         match result(argv, pod.run(argv, &format!("{input}\n"))) {
-            Err(Outcome::Again(_)) if start.elapsed() < TIMEOUT => thread::sleep(Duration::from_millis(100)),
+            Err(Outcome::Again(_)) if start.elapsed() < TIMEOUT => {
+                thread::sleep(Duration::from_millis(100))
+            }
             result => return result.map_err(|outcome| format!("{outcome:?}")),
         }
     }
@@ -344,8 +491,14 @@ fn run_with_retries(pod: &Pod, argv: &[String], input: &str) -> Result<String, S
 /// Returns the output of a command that succeeded.
 pub(crate) fn stdout_of(answer: Answer) -> Result<String, String> {
     match answer {
-        Answer::Ended { exit_code: 0, stdout, .. } => Ok(stdout),
-        Answer::Ended { exit_code, stderr, .. } => Err(format!("exit code {exit_code}: {stderr}")),
+        Answer::Ended {
+            exit_code: 0,
+            stdout,
+            ..
+        } => Ok(stdout),
+        Answer::Ended {
+            exit_code, stderr, ..
+        } => Err(format!("exit code {exit_code}: {stderr}")),
         Answer::Failed(why) => Err(why),
     }
 }

@@ -1,4 +1,5 @@
-//! Redis: switchover and failover with and without Sentinel, rejoin of a failed master, removal of a replica.
+//! Redis: switchover and failover with and without Sentinel, rejoin of a failed master, removal of
+//! a replica.
 
 use kubectl_stateful::engine::SwitchoverPath;
 use kubectl_stateful::model::Outcome;
@@ -11,7 +12,10 @@ const REDIS: Fixture = Fixture {
     engine: "redis",
     name: "redis",
     image: "redis:7",
-    environment: &["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "REDIS_PASSWORD=a-password"],
+    environment: &[
+        "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        "REDIS_PASSWORD=a-password",
+    ],
     path: "/data",
     command: r#"
         cd /data
@@ -47,7 +51,9 @@ const WITH_SENTINEL: Fixture = Fixture {
 /// Runs a command with redis-cli.
 #[track_caller]
 fn redis_cli(set: &StatefulSet, ordinal: usize, command: &str) -> String {
-    set.pods[ordinal].sh(&format!("REDISCLI_AUTH=$REDIS_PASSWORD redis-cli {command}"))
+    set.pods[ordinal].sh(&format!(
+        "REDISCLI_AUTH=$REDIS_PASSWORD redis-cli {command}"
+    ))
 }
 
 /// Starts a StatefulSet with three keys.
@@ -65,7 +71,9 @@ fn switchover_loses_no_data_and_survives_restarts() {
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
     for pod in &set.pods {
         // A server still responds while it shuts down.
-        pod.sh("old=$(cat /server); kill $old; while kill -0 $old 2>/dev/null; do sleep 0.05; done");
+        pod.sh(
+            "old=$(cat /server); kill $old; while kill -0 $old 2>/dev/null; do sleep 0.05; done",
+        );
     }
     set.wait_until_all_replicate_from(1);
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
@@ -92,9 +100,12 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
     set.pods[1].sh("kill -STOP $(cat /server)");
-    // A replica that has acknowledged everything would be asked to take over at once, without a timeout.
+    // A replica that has acknowledged everything would be asked to take over at once, without a
+    // timeout.
     assert_eq!(redis_cli(&set, 0, "SET d 3"), "OK");
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
     // The last argument but one is the timeout in milliseconds.
     let mut argv = argv(operation);
     "1000".clone_into(argv.iter_mut().nth_back(1).unwrap());
@@ -105,7 +116,9 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     );
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
     set.pods[1].sh("kill -CONT $(cat /server)");
-    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
+    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else {
+        panic!("{:?}", promotion.promote)
+    };
     set.apply(&by.effect).unwrap();
     set.wait_until_all_replicate_from(0);
 }
@@ -121,7 +134,10 @@ fn fail_master(set: &StatefulSet) {
 fn a_role_that_a_new_pod_would_lose_is_refused() {
     let mut set = start_with_data(&REDIS);
     set.remove_pvc_templates();
-    assert_eq!(set.refusal("roleUndeclared"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
+    assert_eq!(
+        set.refusal("roleUndeclared"),
+        "redis-0, redis-1 and redis-2 have no configuration file on a PVC"
+    );
 }
 
 /// The candidate responds, but receives nothing.
@@ -132,10 +148,21 @@ fn sentinels_get_no_request_before_the_candidate_has_caught_up() {
     assert_eq!(redis_cli(&set, 1, "CONFIG SET masterauth wrong"), "OK");
     assert_eq!(redis_cli(&set, 1, "CLIENT KILL TYPE master"), "1");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
-    assert!(set.unmet(&promotion.promote[0].requires).contains("node-0 accepts writes"));
-    assert_eq!(fence_once(&set, &promotion), Err(Outcome::Again("only 1 of its replicas have caught up".to_owned())));
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("node-0 accepts writes")
+    );
+    assert_eq!(
+        fence_once(&set, &promotion),
+        Err(Outcome::Again(
+            "only 1 of its replicas have caught up".to_owned()
+        ))
+    );
     assert!(redis_cli(&set, 0, "INCR d").starts_with("NOREPLICAS"));
-    assert!(set.unmet(&promotion.promote[0].requires).contains("node-1 has not caught up"));
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("node-1 has not caught up")
+    );
     set.undo(promotion.fence.iter());
     assert_eq!(redis_cli(&set, 0, "INCR d"), "5");
 }
@@ -146,22 +173,39 @@ fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.pods[1].sh("kill -STOP $(cat /server)");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
-    assert!(matches!(fence_once(&set, &promotion), Err(Outcome::Again(_))));
+    assert!(matches!(
+        fence_once(&set, &promotion),
+        Err(Outcome::Again(_))
+    ));
     set.pods[1].sh("kill -CONT $(cat /server)");
     set.run_steps(&promotion.fence);
     assert_eq!(redis_cli(&set, 1, "GET d"), "4");
     // The replica responds, but does not apply the next message.
     assert_eq!(redis_cli(&set, 1, "CLIENT PAUSE 60000 WRITE"), "OK");
     assert_eq!(redis_cli(&set, 0, "PUBLISH news 1"), "0");
-    assert!(set.unmet(&promotion.promote[0].requires).contains("replica-priority of node-1 is 100"));
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("replica-priority of node-1 is 100")
+    );
     set.apply(&promotion.before[0].effect).unwrap();
     assert_eq!(set.unmet(&promotion.promote[0].requires), "[]");
-    assert_eq!(redis_cli(&set, 0, "CONFIG SET min-replicas-max-lag 0"), "OK");
-    assert!(set.unmet(&promotion.promote[0].requires).contains("node-0 accepts writes"));
+    assert_eq!(
+        redis_cli(&set, 0, "CONFIG SET min-replicas-max-lag 0"),
+        "OK"
+    );
+    assert!(
+        set.unmet(&promotion.promote[0].requires)
+            .contains("node-0 accepts writes")
+    );
 }
 
-fn fence_once(set: &StatefulSet, promotion: &kubectl_stateful::engine::Promotion) -> Result<String, Outcome> {
-    let Effect::Command { operation, .. } = &promotion.fence[0].effect else { panic!("{:?}", promotion.fence) };
+fn fence_once(
+    set: &StatefulSet,
+    promotion: &kubectl_stateful::engine::Promotion,
+) -> Result<String, Outcome> {
+    let Effect::Command { operation, .. } = &promotion.fence[0].effect else {
+        panic!("{:?}", promotion.fence)
+    };
     result(&argv(operation), set.pods[0].run(&argv(operation), ""))
 }
 
@@ -182,20 +226,28 @@ fn a_candidate_that_would_evict_keys_or_persists_less_is_refused() {
 #[test]
 fn no_replica_resyncs_from_a_new_master_that_has_restarted_with_an_old_snapshot() {
     let mut set = start_with_data(&REDIS);
-    for (ordinal, command) in
-        [(1, "CONFIG SET appendonly no"), (2, "CONFIG SET appendonly no"), (1, "SAVE"), (0, "SET d 4")]
-    {
+    for (ordinal, command) in [
+        (1, "CONFIG SET appendonly no"),
+        (2, "CONFIG SET appendonly no"),
+        (1, "SAVE"),
+        (0, "SET d 4"),
+    ] {
         assert_eq!(redis_cli(&set, ordinal, command), "OK");
     }
     crate::set::eventually("the write", || {
-        Some(redis_cli(&set, 1, "GET d")).filter(|value| value != "4").map_or(Ok(()), Err)
+        Some(redis_cli(&set, 1, "GET d"))
+            .filter(|value| value != "4")
+            .map_or(Ok(()), Err)
     });
     fail_master(&set);
     let promotion = set.plan_failover(0, 1);
     set.run_steps(&promotion.promote);
     set.restart(1);
     set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
-    assert!(set.unmet(&promotion.promote[0].ensures).contains("redis-1 has restarted"));
+    assert!(
+        set.unmet(&promotion.promote[0].ensures)
+            .contains("redis-1 has restarted")
+    );
 }
 
 /// The candidate ignores the sentinel, and could obey it at any time.
@@ -204,9 +256,15 @@ fn the_master_stays_fenced_while_a_sentinel_waits_for_the_promotion() {
     let set = start_with_data(&WITH_SENTINEL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
-    assert_eq!(redis_cli(&set, 1, "ACL SETUSER default -slaveof -replicaof"), "OK");
+    assert_eq!(
+        redis_cli(&set, 1, "ACL SETUSER default -slaveof -replicaof"),
+        "OK"
+    );
     set.apply(&promotion.promote[0].effect).unwrap();
-    assert!(set.unmet(&promotion.promote[0].reversed().unwrap().ensures).contains("is running a failover"));
+    assert!(
+        set.unmet(&promotion.promote[0].reversed().unwrap().ensures)
+            .contains("is running a failover")
+    );
     set.undo(promotion.fence.iter().chain(&promotion.promote));
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
 }
@@ -229,7 +287,9 @@ fn failover_is_not_undone_after_a_restart_of_the_candidate() {
     fail_master(&set);
     let promotion = set.plan_failover(0, 1);
     set.restart(1);
-    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
+    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else {
+        panic!("{:?}", promotion.promote)
+    };
     let refusal = format!("{:?}", set.apply(&by.effect));
     assert!(refusal.contains("this server has restarted"), "{refusal}");
 }
@@ -260,13 +320,19 @@ fn sentinels_promote_the_candidate_and_forget_a_removed_replica() {
 fn sentinel_without_quorum_fails_over_on_request() {
     let mut set = start_with_data(&WITH_SENTINEL);
     for ordinal in 0..3 {
-        assert_eq!(redis_cli(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"), "OK");
+        assert_eq!(
+            redis_cli(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"),
+            "OK"
+        );
         // A sentinel discovers replicas every 10 s, and only through the master.
         let knows_replicas = |_| {
             std::thread::sleep(std::time::Duration::from_millis(200));
             redis_cli(&set, ordinal, "-p 26379 SENTINEL MASTER mymaster").contains("num-slaves\n2")
         };
-        assert!((0..300).any(knows_replicas), "the sentinel of node-{ordinal} has not found both replicas");
+        assert!(
+            (0..300).any(knows_replicas),
+            "the sentinel of node-{ordinal} has not found both replicas"
+        );
     }
     fail_master(&set);
     let promotion = set.plan_failover(0, 1);
@@ -279,28 +345,50 @@ fn sentinel_without_quorum_fails_over_on_request() {
 fn the_end_of_a_fence_changes_no_other_value() {
     let set = start_with_data(&WITH_SENTINEL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    assert_eq!(redis_cli(&set, 0, "CONFIG SET min-replicas-to-write 1"), "OK");
+    assert_eq!(
+        redis_cli(&set, 0, "CONFIG SET min-replicas-to-write 1"),
+        "OK"
+    );
     set.undo(promotion.fence.iter());
     assert!(redis_cli(&set, 0, "CONFIG GET min-replicas-to-write").ends_with("\n1"));
 }
 
-/// The master asks a replica that has acknowledged everything at once, and waits for it without a timeout.
+/// The master asks a replica that has acknowledged everything at once, and waits for it without a
+/// timeout.
 #[test]
 fn roles_are_saved_if_the_candidate_takes_over_after_the_command_has_ended() {
     let mut set = start_with_data(&REDIS);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    assert_eq!(redis_cli(&set, 0, "CONFIG SET repl-ping-replica-period 100 repl-timeout 200"), "OK");
+    assert_eq!(
+        redis_cli(
+            &set,
+            0,
+            "CONFIG SET repl-ping-replica-period 100 repl-timeout 200"
+        ),
+        "OK"
+    );
     assert_eq!(redis_cli(&set, 1, "CONFIG SET repl-timeout 200"), "OK");
     std::thread::sleep(std::time::Duration::from_secs(2));
     set.pods[1].sh("kill -STOP $(cat /server)");
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let argv: Vec<String> =
-        argv(operation).iter().map(|word| word.replace("wait_for_end 50", "wait_for_end 2")).collect();
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
+    let argv: Vec<String> = argv(operation)
+        .iter()
+        .map(|word| word.replace("wait_for_end 50", "wait_for_end 2"))
+        .collect();
     let outcome = result(&argv, set.pods[0].run(&argv, ""));
-    assert_eq!(outcome, Err(Outcome::Unknown("the failover is still in progress".to_owned())));
+    assert_eq!(
+        outcome,
+        Err(Outcome::Unknown(
+            "the failover is still in progress".to_owned()
+        ))
+    );
     set.pods[0].sh("grep ^replicaof /data/redis.conf");
     set.pods[1].sh("kill -CONT $(cat /server)");
-    set.pods[0].sh("timeout 20 sh -c 'until grep \"^replicaof redis-1\" /data/redis.conf; do sleep 0.1; done'");
+    set.pods[0].sh(
+        "timeout 20 sh -c 'until grep \"^replicaof redis-1\" /data/redis.conf; do sleep 0.1; done'",
+    );
     set.restart(1);
     set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
 }

@@ -1,4 +1,5 @@
-//! A StatefulSet with three replicating members, and faults. Its volumes are initialised once and then copied.
+//! A StatefulSet with three replicating members, and faults. Its volumes are initialised once and
+//! then copied.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
@@ -29,7 +30,8 @@ pub(crate) struct Fixture {
     pub(crate) path: &'static str,
     /// The command of the container, a script for bash.
     pub(crate) command: &'static str,
-    /// A script for bash that runs once in each member with an empty volume, in the order of ordinals.
+    /// A script for bash that runs once in each member with an empty volume, in the order of
+    /// ordinals.
     pub(crate) initialise: &'static str,
     /// The engine's programs that its scripts call, separated by spaces.
     pub(crate) programs: &'static str,
@@ -49,15 +51,21 @@ pub(crate) struct StatefulSet {
     pub(crate) node: Node,
 }
 
-/// Repeats an attempt until it succeeds. The pause grows, because probes compete with the servers for the CPU.
+/// Repeats an attempt until it succeeds. The pause grows, because probes compete with the servers
+/// for the CPU.
 #[track_caller]
-pub(crate) fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn eventually<T>(
+    description: &str,
+    mut attempt: impl FnMut() -> Result<T, String>,
+) -> T {
     let start = Instant::now();
     loop {
         match attempt() {
             Ok(found) => return found,
             Err(why) if start.elapsed() > TIMEOUT => panic!("{description}: {why}"),
-            Err(_) => thread::sleep((Duration::from_millis(200) + start.elapsed() / 3).min(Duration::from_secs(2))),
+            Err(_) => thread::sleep(
+                (Duration::from_millis(200) + start.elapsed() / 3).min(Duration::from_secs(2)),
+            ),
         }
     }
 }
@@ -65,19 +73,24 @@ pub(crate) fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Resu
 impl StatefulSet {
     /// Starts the members, and waits until they replicate.
     pub(crate) fn start(fixture: &'static Fixture) -> Self {
-        let volumes = image::cached_directory(&format!("{}-{:016x}", fixture.name, fixture.hash()), |volumes| {
-            let set = Self::launch(fixture, None);
-            for pod in &set.pods {
-                pod.sh(fixture.initialise);
-            }
-            set.wait_until_all_replicate_from(0);
-            for (ordinal, pod) in set.pods.iter().enumerate() {
-                pod.stop_server(fixture.stop);
-                let (from, to) =
-                    (format!("/mnt/volumes/{}", fixture.member(ordinal)), volumes.join(fixture.member(ordinal)));
-                set.node.run("cp -aT $1 $2", &[&from, to.to_str().unwrap()]);
-            }
-        });
+        let volumes = image::cached_directory(
+            &format!("{}-{:016x}", fixture.name, fixture.hash()),
+            |volumes| {
+                let set = Self::launch(fixture, None);
+                for pod in &set.pods {
+                    pod.sh(fixture.initialise);
+                }
+                set.wait_until_all_replicate_from(0);
+                for (ordinal, pod) in set.pods.iter().enumerate() {
+                    pod.stop_server(fixture.stop);
+                    let (from, to) = (
+                        format!("/mnt/volumes/{}", fixture.member(ordinal)),
+                        volumes.join(fixture.member(ordinal)),
+                    );
+                    set.node.run("cp -aT $1 $2", &[&from, to.to_str().unwrap()]);
+                }
+            },
+        );
         let set = Self::launch(fixture, Some(&volumes));
         set.wait_until_all_replicate_from(0);
         set
@@ -85,7 +98,14 @@ impl StatefulSet {
 
     fn launch(fixture: &'static Fixture, volumes: Option<&Path>) -> Self {
         let hosts: Vec<String> = (0..MEMBERS)
-            .map(|ordinal| format!("{} {} {}", address(ordinal), fixture.host(ordinal), fixture.member(ordinal)))
+            .map(|ordinal| {
+                format!(
+                    "{} {} {}",
+                    address(ordinal),
+                    fixture.host(ordinal),
+                    fixture.member(ordinal)
+                )
+            })
             .collect();
         let node = Node::new(&hosts);
         if let Some(volumes) = volumes {
@@ -103,29 +123,57 @@ impl StatefulSet {
                 .collect(),
             ..ContainerSpec::default()
         };
-        let sentinel = ContainerSpec { name: "sentinel".into(), ports: vec![26379], ..ContainerSpec::default() };
+        let sentinel = ContainerSpec {
+            name: "sentinel".into(),
+            ports: vec![26379],
+            ..ContainerSpec::default()
+        };
         let containers: Vec<ContainerSpec> = std::iter::once(container.clone())
             .chain(fixture.command.contains("--sentinel").then_some(sentinel))
             .collect();
         let model = |ordinal| {
-            let mut pod =
-                PodModel { ip: Some(address(ordinal)), containers: containers.clone(), ..PodModel::default() };
+            let mut pod = PodModel {
+                ip: Some(address(ordinal)),
+                containers: containers.clone(),
+                ..PodModel::default()
+            };
             pod.meta.name = fixture.member(ordinal);
             pod.meta.uid = pod.meta.name.as_str().into();
             pod
         };
         let models = (0..MEMBERS).map(model).collect();
-        let meta = Meta { name: fixture.name.to_owned(), ..Meta::default() };
-        let mut workload = Workload { meta, replicas: 3, service: fixture.name.to_owned(), ..Workload::default() };
+        let meta = Meta {
+            name: fixture.name.to_owned(),
+            ..Meta::default()
+        };
+        let mut workload = Workload {
+            meta,
+            replicas: 3,
+            service: fixture.name.to_owned(),
+            ..Workload::default()
+        };
         workload.template.containers = vec![container.clone()];
-        workload.claim_templates = vec![ClaimTemplate { name: "data".to_owned(), ..ClaimTemplate::default() }];
-        let pods = (0..MEMBERS).map(|ordinal| fixture.start(&node, ordinal)).collect();
-        Self { fixture, engine: by_name(fixture.engine).unwrap(), workload, models, pods, node }
+        workload.claim_templates = vec![ClaimTemplate {
+            name: "data".to_owned(),
+            ..ClaimTemplate::default()
+        }];
+        let pods = (0..MEMBERS)
+            .map(|ordinal| fixture.start(&node, ordinal))
+            .collect();
+        Self {
+            fixture,
+            engine: by_name(fixture.engine).unwrap(),
+            workload,
+            models,
+            pods,
+            node,
+        }
     }
 
     /// Disconnects a member from the network.
     pub(crate) fn disconnect(&self, ordinal: usize) {
-        self.node.run("ip link set $1 down", &[&self.fixture.member(ordinal)]);
+        self.node
+            .run("ip link set $1 down", &[&self.fixture.member(ordinal)]);
     }
 
     /// Deletes the last pod.
@@ -145,12 +193,13 @@ impl StatefulSet {
         self.workload.claim_templates.clear();
     }
 
-    /// Restricts commands to `busybox` and the engine's own programs, as in an image of Alpine Linux. Like a hardened one, it has no grep, sed or awk.
+    /// Restricts commands to `busybox` and the engine's own programs, as in an image of Alpine
+    /// Linux. Like a hardened one, it has no grep, sed or awk.
     pub(crate) fn use_busybox(&mut self) {
         for pod in &mut self.pods {
             pod.sh(&format!(
-                "mkdir /engine; ln -s /busybox/bin/* /engine; rm /engine/grep /engine/sed /engine/awk; \
-                 for program in {}; do ln -sf $(command -v $program) /engine; done",
+                "mkdir /engine; ln -s /busybox/bin/* /engine; rm /engine/grep /engine/sed \
+                 /engine/awk; for program in {}; do ln -sf $(command -v $program) /engine; done",
                 self.fixture.programs
             ));
             pod.set_env("PATH", "/engine");
@@ -172,7 +221,16 @@ impl StatefulSet {
     /// Runs commands as the user of the server, as in a pod with `runAsUser`.
     pub(crate) fn run_as(&mut self, user: &str) {
         for pod in &mut self.pods {
-            pod.wrapper = ["setpriv", "--reuid", user, "--regid", user, "--clear-groups"].map(str::to_owned).to_vec();
+            pod.wrapper = [
+                "setpriv",
+                "--reuid",
+                user,
+                "--regid",
+                user,
+                "--clear-groups",
+            ]
+            .map(str::to_owned)
+            .to_vec();
         }
     }
 
@@ -185,11 +243,14 @@ impl StatefulSet {
         self.node.run(script, &[]);
     }
 
-    /// Makes a file system read-only for commands, but not for the server. `/` is the file system of the image.
+    /// Makes a file system read-only for commands, but not for the server. `/` is the file system
+    /// of the image.
     pub(crate) fn remount_read_only(&mut self, path: &str) {
         let script = "/busybox/bin/mount -o remount,ro,bind $0 && exec \"$@\"";
         for pod in &mut self.pods {
-            pod.wrapper = ["unshare", "--mount", "sh", "-c", script, path].map(str::to_owned).to_vec();
+            pod.wrapper = ["unshare", "--mount", "sh", "-c", script, path]
+                .map(str::to_owned)
+                .to_vec();
         }
     }
 }
@@ -212,12 +273,27 @@ impl Fixture {
     /// Starts a member.
     fn start(&self, node: &Node, ordinal: usize) -> Pod {
         let command = ["bash", "-c", self.command].map(str::to_owned);
-        self.pod(node, (&self.member(ordinal), &address(ordinal)), ordinal, &command)
+        self.pod(
+            node,
+            (&self.member(ordinal), &address(ordinal)),
+            ordinal,
+            &command,
+        )
     }
 
     /// Starts a pod on the volume of a member.
-    pub(super) fn pod(&self, node: &Node, (name, address): (&str, &str), ordinal: usize, command: &[String]) -> Pod {
-        let environment: Vec<String> = self.environment.iter().map(|&pair| pair.to_owned()).collect();
+    pub(super) fn pod(
+        &self,
+        node: &Node,
+        (name, address): (&str, &str),
+        ordinal: usize,
+        command: &[String],
+    ) -> Pod {
+        let environment: Vec<String> = self
+            .environment
+            .iter()
+            .map(|&pair| pair.to_owned())
+            .collect();
         node.pod(
             name,
             address,
@@ -233,7 +309,13 @@ impl Fixture {
     /// Identifies the way in which volumes are initialised.
     fn hash(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (image::root(self.image), self.environment, self.command, self.initialise).hash(&mut hasher);
+        (
+            image::root(self.image),
+            self.environment,
+            self.command,
+            self.initialise,
+        )
+            .hash(&mut hasher);
         hasher.finish()
     }
 }

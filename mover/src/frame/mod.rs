@@ -1,4 +1,5 @@
-//! The messages between two movers: frames with a length and a value in the format of postcard (docs/mover.md).
+//! The messages between two movers: frames with a length and a value in the format of postcard
+//! (docs/mover.md).
 
 use std::ops::Range;
 
@@ -10,7 +11,8 @@ use super::entry::Entry;
 use super::fault::Fault;
 use super::request::PassKind;
 
-/// Maximum length of a frame, in bytes: well above any valid frame, low enough to protect the memory.
+/// Maximum length of a frame, in bytes: well above any valid frame, low enough to protect the
+/// memory.
 pub(super) const MAX_FRAME_BYTES: u32 = 8 * 1024 * 1024;
 /// Size at which a batch of entries, or of files to read back, is sent.
 pub(super) const BATCH_BYTES: usize = 256 * 1024;
@@ -43,12 +45,17 @@ pub(super) struct Portion {
 /// One message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Frame<'a> {
-    /// First message on every connection, from both sides. `stream` 0 is the control connection. It stays the first variant, so that all versions can read it.
+    /// First message on every connection, from both sides. `stream` 0 is the control connection. It
+    /// stays the first variant, so that all versions can read it.
     Hello { version: String, stream: u32 },
     /// Last message of a side that failed.
     Failed(Fault),
     /// Purpose of the session, and the space and inodes that the source uses.
-    Begin { purpose: Purpose, allocated: u64, inodes: u64 },
+    Begin {
+        purpose: Purpose,
+        allocated: u64,
+        inodes: u64,
+    },
     /// Part of the listing.
     Entries(Vec<Entry>),
     /// End of the listing.
@@ -73,7 +80,8 @@ pub(super) enum Frame<'a> {
     Holes { file: u32, blocks: Range<u32> },
     /// End of the data on this connection. The receiver returns it after it has written everything.
     Written,
-    /// Requests hard links, metadata and a sync; `sync_each_file` also syncs every written file on its own.
+    /// Requests hard links, metadata and a sync; `sync_each_file` also syncs every written file on
+    /// its own.
     Settle { sync_each_file: bool },
     /// Response to `Settle`.
     Settled,

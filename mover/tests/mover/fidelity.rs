@@ -1,4 +1,5 @@
-//! The target equals the source, whatever the source contains and whatever changes between the passes.
+//! The target equals the source, whatever the source contains and whatever changes between the
+//! passes.
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::Pair;
@@ -17,10 +18,13 @@ fn random_trees_are_copied_completely_after_every_change() {
         for round in 0..3 {
             let context = format!("seed {seed}, round {round}, {}", tree.describe_size());
             if round < 2 {
-                pair.live().unwrap_or_else(|fault| panic!("{context}: {fault:?}"));
+                pair.live()
+                    .unwrap_or_else(|fault| panic!("{context}: {fault:?}"));
                 assert_equal(&pair.source, &pair.target, &context);
             } else {
-                let outcome = pair.last().unwrap_or_else(|fault| panic!("{context}: {fault:?}"));
+                let outcome = pair
+                    .last()
+                    .unwrap_or_else(|fault| panic!("{context}: {fault:?}"));
                 assert_eq!(outcome.blocks_repaired, 0, "{context}");
                 assert_equal(&pair.source, &pair.target, &context);
             }

@@ -20,7 +20,11 @@ fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {
     tree.grow(&mut random, 60);
     pair.bytes_per_second = Some(20_000_000);
     for round in 0..6 {
-        let pass = if random.once_in(3) { PassKind::Final } else { PassKind::Live };
+        let pass = if random.once_in(3) {
+            PassKind::Final
+        } else {
+            PassKind::Live
+        };
         let (mut receiver, mut sender) = pair.start("send", pass, Extent::Unverified);
         std::thread::sleep(Duration::from_millis(random.next() % 250));
         let survivor = if random.once_in(2) {
@@ -31,7 +35,10 @@ fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {
             sender.end()
         };
         // The other mover must report the failure, unless it had finished.
-        let ended = matches!(survivor, Some(Event::Failed { .. } | Event::Done(_) | Event::Received { .. }));
+        let ended = matches!(
+            survivor,
+            Some(Event::Failed { .. } | Event::Done(_) | Event::Received { .. })
+        );
         assert!(ended, "seed {seed}, round {round}: {survivor:?}");
         tree.change(&mut random, 6);
     }
@@ -55,7 +62,10 @@ fn a_block_that_changed_back_after_a_killed_pass_is_sent_again() {
     // The index has these hashes, but the killed pass already sent other blocks to the target.
     fs::write(&path, &before).unwrap();
     let live = pair.live().unwrap();
-    assert!(live.bytes_sent > 0, "the killed pass had sent nothing: {live:?}");
+    assert!(
+        live.bytes_sent > 0,
+        "the killed pass had sent nothing: {live:?}"
+    );
     assert_equal(&pair.source, &pair.target, "changed back");
     assert_eq!(pair.last().unwrap().blocks_repaired, 0);
 }

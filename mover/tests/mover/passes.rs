@@ -24,7 +24,12 @@ fn on_ext4() -> (Disk, Pair) {
 }
 
 fn write(path: &Path, at: u64, bytes: &[u8]) {
-    OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, at).unwrap();
+    OpenOptions::new()
+        .write(true)
+        .open(path)
+        .unwrap()
+        .write_all_at(bytes, at)
+        .unwrap();
 }
 
 /// Changes a file but keeps its modification time.
@@ -45,13 +50,26 @@ fn a_later_pass_reads_only_changed_files_and_sends_only_changed_blocks() {
     // Files that changed up to three seconds before a pass are read again.
     std::thread::sleep(Duration::from_millis(3_100));
     let first = pair.live().unwrap();
-    assert_eq!((first.files_read, first.bytes_read, first.bytes_sent), (3, 6_000_000, 6_000_000));
+    assert_eq!(
+        (first.files_read, first.bytes_read, first.bytes_sent),
+        (3, 6_000_000, 6_000_000)
+    );
     let second = pair.live().unwrap();
-    assert_eq!((second.files_read, second.bytes_read, second.bytes_sent), (0, 0, 0));
+    assert_eq!(
+        (second.files_read, second.bytes_read, second.bytes_sent),
+        (0, 0, 0)
+    );
     write(&pair.source.join("b"), 3 * BLOCK + 5, b"changed");
     let third = pair.live().unwrap();
-    assert_eq!((third.files_read, third.bytes_read, third.bytes_sent), (1, 2_000_000, BLOCK));
-    write_secretly(&pair.source.join("c"), 10, b"changed with the same modification time");
+    assert_eq!(
+        (third.files_read, third.bytes_read, third.bytes_sent),
+        (1, 2_000_000, BLOCK)
+    );
+    write_secretly(
+        &pair.source.join("c"),
+        10,
+        b"changed with the same modification time",
+    );
     let last = pair.last().unwrap();
     assert_eq!((last.files_changed, last.bytes_sent), (1, BLOCK));
     // All blocks were sent, and none was read back until the final pass.
@@ -103,8 +121,18 @@ fn churn(volume: &Path, stop: &AtomicBool) {
             0 => _ = fs::rename(&path, volume.join(random.below(20).to_string())),
             1 => _ = fs::remove_file(&path),
             2 => fs::write(&path, random.bytes(300_000)).unwrap(),
-            3 => _ = File::options().write(true).open(&path).map(|file| file.set_len(random.next() % 500_000).unwrap()),
-            _ => _ = File::options().write(true).open(&path).map(|file| file.write_all_at(b"page", 70_000).unwrap()),
+            3 => {
+                _ = File::options()
+                    .write(true)
+                    .open(&path)
+                    .map(|file| file.set_len(random.next() % 500_000).unwrap())
+            }
+            _ => {
+                _ = File::options()
+                    .write(true)
+                    .open(&path)
+                    .map(|file| file.write_all_at(b"page", 70_000).unwrap())
+            }
         }
         fs::write(volume.join("log"), random.bytes(1_000)).unwrap();
     }
@@ -115,7 +143,10 @@ fn without_an_index_the_hashes_come_from_the_target_and_nothing_is_sent_twice() 
     let pair = Pair::new();
     let mut random = Random::new(5);
     fs::write(pair.source.join("a"), random.bytes(3_000_000)).unwrap();
-    File::create(pair.source.join("hole")).unwrap().set_len(1 << 28).unwrap();
+    File::create(pair.source.join("hole"))
+        .unwrap()
+        .set_len(1 << 28)
+        .unwrap();
     pair.live().unwrap();
     fs::remove_file(&pair.index).unwrap();
     let again = pair.live().unwrap();
@@ -163,11 +194,17 @@ fn corrupted_blocks_on_the_target_are_found_and_sent_again() {
     assert!(message.starts_with("1 blocks of 1 files"), "{message}");
     let repair = pair.live().unwrap();
     assert_eq!(repair.bytes_sent, BLOCK);
-    assert_eq!(pair.verify(Extent::Unverified).unwrap().bytes_verified, BLOCK);
+    assert_eq!(
+        pair.verify(Extent::Unverified).unwrap().bytes_verified,
+        BLOCK
+    );
     // Corrupted after the verification: only reading everything finds it.
     write_secretly(&pair.target.join("a"), 10, b"corrupt again");
     assert_eq!(pair.verify(Extent::Unverified).unwrap().bytes_verified, 0);
-    assert_eq!(pair.verify(Extent::Full).unwrap_err().0, FaultKind::Mismatch);
+    assert_eq!(
+        pair.verify(Extent::Full).unwrap_err().0,
+        FaultKind::Mismatch
+    );
     let last = pair.last().unwrap();
     assert_eq!(last.bytes_sent, BLOCK);
     assert_equal(&pair.source, &pair.target, "after the repair");
@@ -181,7 +218,11 @@ fn the_final_pass_repairs_corrupted_blocks() {
     pair.live().unwrap();
     write_secretly(&pair.target.join("a"), 600_000, b"corrupt");
     let last = pair.last().unwrap();
-    assert_eq!(last.blocks_repaired, u64::from(last.rule == ChangeRule::Times), "{last:?}");
+    assert_eq!(
+        last.blocks_repaired,
+        u64::from(last.rule == ChangeRule::Times),
+        "{last:?}"
+    );
     assert_equal(&pair.source, &pair.target, "after the repair");
 }
 
@@ -203,18 +244,32 @@ fn holes_stay_holes_and_written_zeros_stay_allocated() {
     assert!(allocated(&pair.target.join("zeros")) >= 1 << 20);
     // A new hole on the source becomes a hole on the target.
     let flags = rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
-    rustix::fs::fallocate(File::options().write(true).open(pair.source.join("zeros")).unwrap(), flags, 0, 1 << 19)
-        .unwrap();
+    rustix::fs::fallocate(
+        File::options()
+            .write(true)
+            .open(pair.source.join("zeros"))
+            .unwrap(),
+        flags,
+        0,
+        1 << 19,
+    )
+    .unwrap();
     pair.last().unwrap();
     assert!(allocated(&pair.target.join("zeros")) <= (1 << 19) + BLOCK);
-    assert_eq!(fs::metadata(pair.target.join("sparse")).unwrap().size(), 1 << 29);
+    assert_eq!(
+        fs::metadata(pair.target.join("sparse")).unwrap().size(),
+        1 << 29
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn holes_take_no_space_in_the_index() {
     let (_disk, pair) = on_ext4();
-    File::create(pair.source.join("sparse")).unwrap().set_len(64 << 30).unwrap();
+    File::create(pair.source.join("sparse"))
+        .unwrap()
+        .set_len(64 << 30)
+        .unwrap();
     pair.live().unwrap();
     // A hash for each block would take 8 MiB.
     assert!(fs::metadata(&pair.index).unwrap().len() < 10_000);
@@ -236,7 +291,10 @@ fn nothing_is_written_through_a_link_and_lost_and_found_is_not_touched() {
     fs::write(pair.target.join("lost+found/found"), b"of the target").unwrap();
     pair.last().unwrap();
     assert_eq!(fs::read(outside.path().join("kept")).unwrap(), b"kept");
-    assert_eq!(fs::read(pair.target.join("lost+found/found")).unwrap(), b"of the target");
+    assert_eq!(
+        fs::read(pair.target.join("lost+found/found")).unwrap(),
+        b"of the target"
+    );
     assert_equal(&pair.source, &pair.target, "links replaced");
 }
 
@@ -250,7 +308,10 @@ fn the_bandwidth_limit_applies_only_while_the_source_is_in_use() {
     // With this limit it would take five minutes.
     pair.bytes_per_second = Some(10_000);
     let outcome = pair.last().unwrap();
-    assert!(outcome.bytes_read == 3_000_000 && outcome.seconds.copy < 100.0, "{outcome:?}");
+    assert!(
+        outcome.bytes_read == 3_000_000 && outcome.seconds.copy < 100.0,
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -261,6 +322,9 @@ fn a_full_verification_reads_both_volumes_whatever_the_file_times_are() {
     pair.last().unwrap();
     write_secretly(&pair.target.join("a"), 600_000, b"corrupt");
     let last = pair.last_with_full_verification().unwrap();
-    assert!(last.bytes_read >= 1_000_000 && last.blocks_repaired == 1, "{last:?}");
+    assert!(
+        last.bytes_read >= 1_000_000 && last.blocks_repaired == 1,
+        "{last:?}"
+    );
     assert_equal(&pair.source, &pair.target, "after the repair");
 }

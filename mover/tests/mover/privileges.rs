@@ -35,7 +35,10 @@ fn a_target_that_is_too_small_is_refused_before_any_write() {
     pair.target = few.path();
     (0..100).for_each(|number| fs::write(pair.source.join(number.to_string()), b"").unwrap());
     let (kind, message) = pair.live().unwrap_err();
-    assert!(kind == FaultKind::NoSpace && message.contains("inodes"), "{message}");
+    assert!(
+        kind == FaultKind::NoSpace && message.contains("inodes"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -51,8 +54,23 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
     let written = fs::write(&filler, vec![1; 60 << 20]);
     assert!(written.is_err(), "the disk is larger than it should be");
     let ended = sender.end();
-    assert!(matches!(ended, Some(Event::Failed { kind: FaultKind::NoSpace, .. })), "{ended:?}");
-    assert!(matches!(receiver.end(), Some(Event::Failed { kind: FaultKind::NoSpace, .. })));
+    assert!(
+        matches!(
+            ended,
+            Some(Event::Failed {
+                kind: FaultKind::NoSpace,
+                ..
+            })
+        ),
+        "{ended:?}"
+    );
+    assert!(matches!(
+        receiver.end(),
+        Some(Event::Failed {
+            kind: FaultKind::NoSpace,
+            ..
+        })
+    ));
     fs::remove_file(filler).unwrap();
     // The kernel frees the blocks of a deleted file with a delay.
     let mended = (0..100).find_map(|_| match pair.last() {
@@ -87,14 +105,26 @@ fn unprivileged(pair: &mut Pair) {
         std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).unwrap();
     }
     let program = place.join("mover");
-    // Copied by another process: a test that starts a program at this moment would inherit a descriptor open for writing, and the copy
-    // could not be executed.
-    run("cp", &[env!("CARGO_BIN_EXE_stateful-mover"), program.to_str().unwrap()]);
-    pair.user = Some(User { id: NOBODY, program });
+    // Copied by another process: a test that starts a program at this moment would inherit a
+    // descriptor open for writing, and the copy could not be executed.
+    run(
+        "cp",
+        &[
+            env!("CARGO_BIN_EXE_stateful-mover"),
+            program.to_str().unwrap(),
+        ],
+    );
+    pair.user = Some(User {
+        id: NOBODY,
+        program,
+    });
 }
 
 fn give(path: &Path) {
-    run("chown", &["-hR", &format!("{NOBODY}:{NOBODY}"), path.to_str().unwrap()]);
+    run(
+        "chown",
+        &["-hR", &format!("{NOBODY}:{NOBODY}"), path.to_str().unwrap()],
+    );
 }
 
 #[test]
@@ -103,10 +133,26 @@ fn without_root_files_of_one_owner_are_copied_whatever_their_modes() {
     let mut pair = Pair::new();
     unprivileged(&mut pair);
     fs::create_dir(pair.source.join("closed")).unwrap();
-    fs::write(pair.source.join("closed/read-only"), Random::new(43).bytes(300_000)).unwrap();
-    fs::hard_link(pair.source.join("closed/read-only"), pair.source.join("linked")).unwrap();
-    fs::set_permissions(pair.source.join("linked"), fs::Permissions::from_mode(0o400)).unwrap();
-    fs::set_permissions(pair.source.join("closed"), fs::Permissions::from_mode(0o500)).unwrap();
+    fs::write(
+        pair.source.join("closed/read-only"),
+        Random::new(43).bytes(300_000),
+    )
+    .unwrap();
+    fs::hard_link(
+        pair.source.join("closed/read-only"),
+        pair.source.join("linked"),
+    )
+    .unwrap();
+    fs::set_permissions(
+        pair.source.join("linked"),
+        fs::Permissions::from_mode(0o400),
+    )
+    .unwrap();
+    fs::set_permissions(
+        pair.source.join("closed"),
+        fs::Permissions::from_mode(0o500),
+    )
+    .unwrap();
     give(&pair.source);
     pair.live().unwrap();
     assert_equal(&pair.source, &pair.target, "first pass");
@@ -140,7 +186,14 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
     own("more", b"new");
     pair.last().unwrap();
     // Only root can set the times of the volume's root directory.
-    run("touch", &["-r", volumes[0].to_str().unwrap(), volumes[1].to_str().unwrap()]);
+    run(
+        "touch",
+        &[
+            "-r",
+            volumes[0].to_str().unwrap(),
+            volumes[1].to_str().unwrap(),
+        ],
+    );
     assert_equal(&pair.source, &pair.target, "last pass");
     // Each provisioner has its own mode.
     fs::set_permissions(&pair.source, fs::Permissions::from_mode(0o2777)).unwrap();
@@ -148,7 +201,11 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
     pair.last().unwrap();
     roots(&pair.target, NOBODY - 1);
     let (kind, message) = pair.live().unwrap_err();
-    assert_eq!((kind, message.contains(". belongs to owner 0")), (FaultKind::Permission, true), "{message}");
+    assert_eq!(
+        (kind, message.contains(". belongs to owner 0")),
+        (FaultKind::Permission, true),
+        "{message}"
+    );
 }
 
 #[test]
@@ -161,15 +218,35 @@ fn a_file_that_cannot_be_read_or_given_away_fails_the_pass() {
     assert_eq!(kind, FaultKind::Permission, "{message}");
     assert!(message.contains("of-root belongs to owner 0"), "{message}");
     give(&pair.source);
-    fs::set_permissions(pair.source.join("of-root"), fs::Permissions::from_mode(0o000)).unwrap();
+    fs::set_permissions(
+        pair.source.join("of-root"),
+        fs::Permissions::from_mode(0o000),
+    )
+    .unwrap();
     let (kind, message) = pair.live().unwrap_err();
-    assert_eq!((kind, message.contains("cannot read of-root")), (FaultKind::Permission, true), "{message}");
+    assert_eq!(
+        (kind, message.contains("cannot read of-root")),
+        (FaultKind::Permission, true),
+        "{message}"
+    );
     fs::create_dir(pair.source.join("closed")).unwrap();
     give(&pair.source);
-    fs::set_permissions(pair.source.join("of-root"), fs::Permissions::from_mode(0o600)).unwrap();
-    fs::set_permissions(pair.source.join("closed"), fs::Permissions::from_mode(0o000)).unwrap();
+    fs::set_permissions(
+        pair.source.join("of-root"),
+        fs::Permissions::from_mode(0o600),
+    )
+    .unwrap();
+    fs::set_permissions(
+        pair.source.join("closed"),
+        fs::Permissions::from_mode(0o000),
+    )
+    .unwrap();
     let (kind, message) = pair.live().unwrap_err();
-    assert_eq!((kind, message.contains("cannot list closed")), (FaultKind::Permission, true), "{message}");
+    assert_eq!(
+        (kind, message.contains("cannot list closed")),
+        (FaultKind::Permission, true),
+        "{message}"
+    );
 }
 
 #[test]
@@ -179,10 +256,16 @@ fn a_target_that_cannot_store_the_times_is_found_before_the_final_pass() {
     let mut pair = Pair::new();
     pair.target = disk.path();
     let time = std::time::UNIX_EPOCH + std::time::Duration::new(1_000_000, 5);
-    fs::File::create(pair.source.join("a")).unwrap().set_modified(time).unwrap();
+    fs::File::create(pair.source.join("a"))
+        .unwrap()
+        .set_modified(time)
+        .unwrap();
     pair.live().unwrap();
     let (kind, message) = pair.live().unwrap_err();
-    assert!(kind == FaultKind::Mismatch && message.contains("a: modification time"), "{message}");
+    assert!(
+        kind == FaultKind::Mismatch && message.contains("a: modification time"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -192,10 +275,17 @@ fn holes_are_found_by_reading_on_other_file_systems() {
     let mut pair = Pair::new();
     pair.source = disk.path();
     // The file system reports these zeros as data.
-    fs::write(pair.source.join("a"), [vec![0; 1 << 20], vec![1; 1000]].concat()).unwrap();
+    fs::write(
+        pair.source.join("a"),
+        [vec![0; 1 << 20], vec![1; 1000]].concat(),
+    )
+    .unwrap();
     assert_eq!(pair.last().unwrap().bytes_sent, 1000);
     assert!(allocated(&pair.target.join("a")) < 1 << 20);
-    assert_eq!(fs::read(pair.target.join("a")).unwrap(), fs::read(pair.source.join("a")).unwrap());
+    assert_eq!(
+        fs::read(pair.target.join("a")).unwrap(),
+        fs::read(pair.source.join("a")).unwrap()
+    );
 }
 
 #[test]
@@ -208,11 +298,27 @@ fn a_failing_source_disk_is_reported_as_unreadable() {
     pair.live().unwrap();
     let table = fs::File::open(pair.source.join("table")).unwrap();
     rustix::fs::fadvise(table, 0, None, rustix::fs::Advice::DontNeed).unwrap();
-    let device = Command::new("findmnt").args(["-no", "SOURCE"]).arg(disk.path()).output().unwrap().stdout;
-    fs::File::options().write(true).open(disk.place.path().join("image")).unwrap().set_len(24 << 20).unwrap();
-    run("losetup", &["--set-capacity", String::from_utf8(device).unwrap().trim()]);
+    let device = Command::new("findmnt")
+        .args(["-no", "SOURCE"])
+        .arg(disk.path())
+        .output()
+        .unwrap()
+        .stdout;
+    fs::File::options()
+        .write(true)
+        .open(disk.place.path().join("image"))
+        .unwrap()
+        .set_len(24 << 20)
+        .unwrap();
+    run(
+        "losetup",
+        &["--set-capacity", String::from_utf8(device).unwrap().trim()],
+    );
     let (kind, message) = pair.last_with_full_verification().unwrap_err();
-    assert!(kind == FaultKind::Unreadable && message.contains("cannot read table"), "{kind:?}: {message}");
+    assert!(
+        kind == FaultKind::Unreadable && message.contains("cannot read table"),
+        "{kind:?}: {message}"
+    );
 }
 
 #[test]

@@ -21,7 +21,12 @@ fn failure(event: Option<Event>) -> (FaultKind, String) {
 #[test]
 fn an_invalid_request_is_refused_and_not_repeated_in_the_error() {
     let secret = "302e020100300506032b657004220420deadbeef";
-    for line in ["", "{}", "no JSON", &format!("{{\"version\":\"1\",\"key\":\"{secret}\"}}")] {
+    for line in [
+        "",
+        "{}",
+        "no JSON",
+        &format!("{{\"version\":\"1\",\"key\":\"{secret}\"}}"),
+    ] {
         let mut mover = Command::new(env!("CARGO_BIN_EXE_stateful-mover"))
             .arg("receive")
             .stdin(Stdio::piped())
@@ -32,7 +37,10 @@ fn an_invalid_request_is_refused_and_not_repeated_in_the_error() {
         let output = mover.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(1));
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(text.contains("\"kind\":\"request\"") && !text.contains(secret), "{text}");
+        assert!(
+            text.contains("\"kind\":\"request\"") && !text.contains(secret),
+            "{text}"
+        );
     }
 }
 
@@ -44,10 +52,16 @@ fn a_request_of_another_version_is_refused() {
     receive.version = "0.0.1".to_owned();
     let (kind, message) = failure(Mover::start("receive", &receive, None).end());
     assert_eq!(kind, FaultKind::Version);
-    assert!(message.contains(VERSION) && message.contains("0.0.1"), "{message}");
+    assert!(
+        message.contains(VERSION) && message.contains("0.0.1"),
+        "{message}"
+    );
     let mut send = pair.send_request(&keys, 1, PassKind::Live);
     send.version = "0.0.1".to_owned();
-    assert_eq!(failure(Mover::start("send", &send, None).end()).0, FaultKind::Version);
+    assert_eq!(
+        failure(Mover::start("send", &send, None).end()).0,
+        FaultKind::Version
+    );
 }
 
 #[test]
@@ -59,7 +73,10 @@ fn a_target_and_an_index_are_locked_by_one_mover() {
     let lock = fs::File::create(pair.index.with_file_name("index.lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
     let request = pair.send_request(&keys, port, PassKind::Live);
-    assert_eq!(failure(Mover::start("send", &request, None).end()).0, FaultKind::Busy);
+    assert_eq!(
+        failure(Mover::start("send", &request, None).end()).0,
+        FaultKind::Busy
+    );
     drop((lock, receiver));
     pair.last().unwrap();
 }
@@ -69,7 +86,10 @@ fn a_missing_peer_is_reported_on_both_sides() {
     let pair = Pair::new();
     let keys = Keys::new();
     let request = pair.send_request(&keys, 1, PassKind::Live);
-    assert_eq!(failure(Mover::start("send", &request, None).end()).0, FaultKind::Connection);
+    assert_eq!(
+        failure(Mover::start("send", &request, None).end()).0,
+        FaultKind::Connection
+    );
     let mut request = pair.receive_request(&keys);
     request.wait_seconds = 1;
     let (kind, message) = failure(Mover::start("receive", &request, None).end());
@@ -86,19 +106,31 @@ fn a_manifest_counts_files_and_has_the_fingerprint_of_the_final_pass_until_a_fil
     fs::write(pair.source.join("table"), b"old").unwrap();
     let outcome = pair.last().unwrap();
     let manifest = |root: &std::path::Path| {
-        let request = ManifestRequest { version: VERSION.to_owned(), root: root.to_owned() };
+        let request = ManifestRequest {
+            version: VERSION.to_owned(),
+            root: root.to_owned(),
+        };
         match Mover::start("manifest", &request, None).end() {
-            Some(Event::Manifest { contents, fingerprint }) => (contents, fingerprint),
+            Some(Event::Manifest {
+                contents,
+                fingerprint,
+            }) => (contents, fingerprint),
             other => panic!("{other:?}"),
         }
     };
     let (source, fingerprint) = manifest(&pair.source);
     let (target, _) = manifest(&pair.target);
     assert_eq!(outcome.fingerprint.as_ref(), Some(&fingerprint));
-    assert_eq!((source.files, source.symlinks, source.bytes), (target.files, target.symlinks, target.bytes));
+    assert_eq!(
+        (source.files, source.symlinks, source.bytes),
+        (target.files, target.symlinks, target.bytes)
+    );
     assert_eq!((source.owners.clone(), target.sockets), (target.owners, 0));
     assert!(
-        source.external_links >= 1 && source.external_link_examples.contains(&"pg_wal -> /wal".to_owned()),
+        source.external_links >= 1
+            && source
+                .external_link_examples
+                .contains(&"pg_wal -> /wal".to_owned()),
         "{source:?}"
     );
     fs::write(pair.source.join("table"), b"new").unwrap();

@@ -8,8 +8,8 @@ use super::reach::Reach;
 use super::route::Routes;
 use super::{PodState, state};
 use crate::model::{
-    Change, Claim, ClaimName, ClaimTemplate, Command, Node, Pdb, Pod, PodName, Request, Resource, RunState, Service,
-    Subject, Verb, Volume, VolumeUsage, Workload,
+    Change, Claim, ClaimName, ClaimTemplate, Command, Node, Pdb, Pod, PodName, Request, Resource,
+    RunState, Service, Subject, Verb, Volume, VolumeUsage, Workload,
 };
 
 /// Maximum number of listed ordinals without a pod: `replicas` can be any number.
@@ -46,13 +46,17 @@ impl<'a> DatabaseContext<'a> {
     }
 
     /// The ordinal whose pod, PVC or PV is the subject of a finding.
-    pub(crate) fn ordinal_about(&self, subject: &Subject) -> Option<(&SetContext<'a>, &OrdinalContext<'a>)> {
+    pub(crate) fn ordinal_about(
+        &self,
+        subject: &Subject,
+    ) -> Option<(&SetContext<'a>, &OrdinalContext<'a>)> {
         self.sets.iter().find_map(|set| {
             let ordinal = match subject {
                 Subject::Pod(pod) => set.ordinal_of(pod),
-                Subject::Claim(_) | Subject::Volume(_) => {
-                    set.ordinals.iter().find(|ordinal| ordinal.claims.iter().any(|pvc| pvc.is(subject)))
-                }
+                Subject::Claim(_) | Subject::Volume(_) => set
+                    .ordinals
+                    .iter()
+                    .find(|ordinal| ordinal.claims.iter().any(|pvc| pvc.is(subject))),
                 Subject::Database(_)
                 | Subject::Set(_)
                 | Subject::Node(_)
@@ -68,13 +72,19 @@ impl<'a> DatabaseContext<'a> {
     /// How clients would find each member, in a database without shards.
     pub(crate) fn routes(&self) -> Routes<'a> {
         let sets: Vec<_> = self.sets.iter().map(|set| set.workload).collect();
-        let members = self.ordinals().filter(|one| one.wanted).map(|one| one.name.clone());
+        let members = self
+            .ordinals()
+            .filter(|one| one.wanted)
+            .map(|one| one.name.clone());
         Routes::of(self.first().index.snapshot(), &sets, members, false)
     }
 
     /// The sum of `spec.replicas`.
     pub(crate) fn replicas(&self) -> usize {
-        self.sets.iter().map(|set| set.workload.replicas as usize).sum()
+        self.sets
+            .iter()
+            .map(|set| set.workload.replicas as usize)
+            .sum()
     }
 }
 
@@ -112,7 +122,11 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether the pod is not ready although its node is, and all its containers run.
     pub(crate) fn fails_readiness_probe(&self) -> bool {
-        let runs = |pod: &Pod| pod.container_states.iter().all(|container| container.init || pod.runs(&container.name));
+        let runs = |pod: &Pod| {
+            pod.container_states
+                .iter()
+                .all(|container| container.init || pod.runs(&container.name))
+        };
         matches!(self.state, PodState::NotReady(_))
             && self.node.is_none_or(Node::is_ready)
             && self.pod.is_some_and(runs)
@@ -120,7 +134,10 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether `host` refers to its pod, which may not exist.
     pub(crate) fn is_host(&self, host: &str) -> bool {
-        self.pod.map_or_else(|| host.split('.').next() == Some(self.name.as_str()), |pod| pod.is_host(host))
+        self.pod.map_or_else(
+            || host.split('.').next() == Some(self.name.as_str()),
+            |pod| pod.is_host(host),
+        )
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -129,12 +146,18 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether its pod is pending, and the kubelet reports no problem; only events do.
     pub(crate) fn is_being_created(&self) -> bool {
-        matches!(self.state, PodState::Pending(_)) && self.pod.is_some_and(|pod| state::pending_reason(pod).is_none())
+        matches!(self.state, PodState::Pending(_))
+            && self
+                .pod
+                .is_some_and(|pod| state::pending_reason(pod).is_none())
     }
 
     /// Whether it cannot start, because it may be a former primary.
     pub(crate) fn is_fenced(&self) -> bool {
-        self.claims.iter().filter_map(|pvc| pvc.volume).any(Volume::is_fenced)
+        self.claims
+            .iter()
+            .filter_map(|pvc| pvc.volume)
+            .any(Volume::is_fenced)
     }
 
     /// The name of the node that one of its volumes is pinned to.
@@ -157,7 +180,10 @@ pub(crate) struct ClaimContext<'a> {
 impl ClaimContext<'_> {
     /// Whether it is a directory on the node's disk.
     pub(crate) fn is_node_disk(&self) -> bool {
-        let sizes = self.claim.and_then(|claim| claim.capacity_bytes).zip(self.usage);
+        let sizes = self
+            .claim
+            .and_then(|claim| claim.capacity_bytes)
+            .zip(self.usage);
         sizes.is_some_and(|(size, usage)| usage.is_node_disk(size))
     }
 
@@ -171,15 +197,26 @@ impl ClaimContext<'_> {
 
 impl<'a> SetContext<'a> {
     pub(crate) fn new(index: &'a Index<'a>, workload: &'a Workload) -> Self {
-        let members =
-            index.members(workload).into_iter().filter_map(|pod| Some((workload.ordinal_of(&pod.meta.name)?, pod)));
-        let mut pods: BTreeMap<u32, Option<&Pod>> = members.map(|(ordinal, pod)| (ordinal, Some(pod))).collect();
+        let members = index
+            .members(workload)
+            .into_iter()
+            .filter_map(|pod| Some((workload.ordinal_of(&pod.meta.name)?, pod)));
+        let mut pods: BTreeMap<u32, Option<&Pod>> =
+            members.map(|(ordinal, pod)| (ordinal, Some(pod))).collect();
         for ordinal in workload.ordinals().take(MAX_LISTED_ORDINALS as usize) {
             pods.entry(ordinal).or_insert(None);
         }
-        let mut context = Self { index, workload, ordinals: Vec::new(), service: None };
+        let mut context = Self {
+            index,
+            workload,
+            ordinals: Vec::new(),
+            service: None,
+        };
         context.service = index.service(context.namespace(), &workload.service);
-        context.ordinals = pods.into_iter().map(|(ordinal, pod)| context.ordinal(ordinal, pod)).collect();
+        context.ordinals = pods
+            .into_iter()
+            .map(|(ordinal, pod)| context.ordinal(ordinal, pod))
+            .collect();
         context
     }
 
@@ -194,7 +231,9 @@ impl<'a> SetContext<'a> {
 
     /// Whether a pod may exist that was not read.
     pub(crate) fn lacks_pods(&self) -> bool {
-        self.ordinals.iter().any(|ordinal| matches!(ordinal.state, PodState::Unknown(_)))
+        self.ordinals
+            .iter()
+            .any(|ordinal| matches!(ordinal.state, PodState::Unknown(_)))
     }
 
     /// The pods, sorted by ordinal.
@@ -204,7 +243,10 @@ impl<'a> SetContext<'a> {
 
     /// Whether a run of this program is known to be unfinished.
     pub(crate) fn has_run(&self) -> bool {
-        self.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == self.workload.meta.uid))
+        self.index.runs().is_some_and(|runs| {
+            runs.iter()
+                .any(|run| run.workload == self.workload.meta.uid)
+        })
     }
 
     /// Whether a process is changing it now.
@@ -218,18 +260,32 @@ impl<'a> SetContext<'a> {
 
     pub(crate) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {
         let ordinal = self.workload.ordinal_of(pod.as_str())?;
-        let found = self.ordinals.binary_search_by_key(&ordinal, |entry| entry.ordinal).ok()?;
+        let found = self
+            .ordinals
+            .binary_search_by_key(&ordinal, |entry| entry.ordinal)
+            .ok()?;
         self.ordinals.get(found)
     }
 
     /// The node of an ordinal: that of its pod, or else the one that its volume is pinned to.
     pub(crate) fn node_of(&self, ordinal: &OrdinalContext<'a>) -> Option<&'a Node> {
-        ordinal.node.or_else(|| self.index.node(ordinal.pinned_to()?))
+        ordinal
+            .node
+            .or_else(|| self.index.node(ordinal.pinned_to()?))
     }
 
     /// A [`Command::read`] in this namespace.
-    pub(crate) fn read(&self, verb: Verb, template: &str, names: &[&dyn std::fmt::Display]) -> Command {
-        Command::read(verb, &format!("{template} -n {{}}"), &[names, &[&self.namespace()]].concat())
+    pub(crate) fn read(
+        &self,
+        verb: Verb,
+        template: &str,
+        names: &[&dyn std::fmt::Display],
+    ) -> Command {
+        Command::read(
+            verb,
+            &format!("{template} -n {{}}"),
+            &[names, &[&self.namespace()]].concat(),
+        )
     }
 
     pub(crate) fn plugin(&self, request: Request) -> Command {
@@ -242,14 +298,22 @@ impl<'a> SetContext<'a> {
 
     /// The labels that PDBs and Services select by: of the pod, else of the template.
     pub(crate) fn labels_of(&self, ordinal: &OrdinalContext<'a>) -> &'a BTreeMap<String, String> {
-        ordinal.pod.map_or(&self.workload.template.labels, |pod| &pod.meta.labels)
+        ordinal
+            .pod
+            .map_or(&self.workload.template.labels, |pod| &pod.meta.labels)
     }
 
     /// The PDBs that cover any pod, without duplicates.
     pub(crate) fn pdbs(&self) -> Vec<&'a Pdb> {
-        let mut pdbs: Vec<&Pdb> = self.ordinals.iter().flat_map(|ordinal| self.pdbs_covering(ordinal)).collect();
+        let mut pdbs: Vec<&Pdb> = self
+            .ordinals
+            .iter()
+            .flat_map(|ordinal| self.pdbs_covering(ordinal))
+            .collect();
         if self.ordinals.is_empty() {
-            pdbs = self.index.pdbs(self.namespace(), &self.workload.template.labels);
+            pdbs = self
+                .index
+                .pdbs(self.namespace(), &self.workload.template.labels);
         }
         pdbs.sort_by_key(|pdb| &pdb.meta.name);
         pdbs.dedup_by_key(|pdb| &pdb.meta.name);
@@ -271,17 +335,39 @@ impl<'a> SetContext<'a> {
             (None, Some(gap)) => PodState::Unknown(gap.why.clone()),
             (None, None) => PodState::Missing,
         };
-        let foreign = if pod.is_none() { self.index.pod(self.namespace(), name.as_str()) } else { None };
+        let foreign = if pod.is_none() {
+            self.index.pod(self.namespace(), name.as_str())
+        } else {
+            None
+        };
         let claims = self.claims(ordinal, &name, pod);
         let wanted = self.workload.ordinals().contains(&ordinal);
-        OrdinalContext { ordinal, wanted, name, pod, foreign, state, node, claims }
+        OrdinalContext {
+            ordinal,
+            wanted,
+            name,
+            pod,
+            foreign,
+            state,
+            node,
+            claims,
+        }
     }
 
-    /// The PVCs of an ordinal: one per volumeClaimTemplate, then those that the pod template references itself.
-    fn claims(&self, ordinal: u32, pod_name: &PodName, pod: Option<&'a Pod>) -> Vec<ClaimContext<'a>> {
+    /// The PVCs of an ordinal: one per volumeClaimTemplate, then those that the pod template
+    /// references itself.
+    fn claims(
+        &self,
+        ordinal: u32,
+        pod_name: &PodName,
+        pod: Option<&'a Pod>,
+    ) -> Vec<ClaimContext<'a>> {
         let templates = &self.workload.claim_templates;
         let from_templates = templates.iter().map(|template| {
-            let name = ClaimName(format!("{}-{}-{ordinal}", template.name, self.workload.meta.name));
+            let name = ClaimName(format!(
+                "{}-{}-{ordinal}",
+                template.name, self.workload.meta.name
+            ));
             (Some(template), name)
         });
         let mut names: Vec<_> = from_templates.collect();
@@ -290,7 +376,10 @@ impl<'a> SetContext<'a> {
                 names.push((None, claim.clone()));
             }
         }
-        names.into_iter().map(|(template, name)| self.claim(template, name, pod_name)).collect()
+        names
+            .into_iter()
+            .map(|(template, name)| self.claim(template, name, pod_name))
+            .collect()
     }
 
     /// Looks up a PVC of the ordinal whose pod has this name.
@@ -303,7 +392,16 @@ impl<'a> SetContext<'a> {
         let claim = self.index.claim(self.namespace(), name.as_str());
         let volume = claim.and_then(|claim| self.index.volume(claim.volume.as_ref()?.as_str()));
         let reach = volume.map_or(Reach::Unknown, |volume| self.index.nodes.reach(volume));
-        let usage = self.index.usage(self.namespace(), name.as_str(), pod.as_str());
-        ClaimContext { template, name, claim, volume, reach, usage }
+        let usage = self
+            .index
+            .usage(self.namespace(), name.as_str(), pod.as_str());
+        ClaimContext {
+            template,
+            name,
+            claim,
+            volume,
+            reach,
+            usage,
+        }
     }
 }

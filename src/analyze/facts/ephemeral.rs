@@ -53,7 +53,14 @@ const DATABASE_IMAGES: &[&str] = &[
 ];
 
 /// Images that are often used as a cache, where losing the data may be acceptable.
-const CACHE_IMAGES: &[&str] = &["dragonfly", "keydb", "redis", "redis-cluster", "redis-stack-server", "valkey"];
+const CACHE_IMAGES: &[&str] = &[
+    "dragonfly",
+    "keydb",
+    "redis",
+    "redis-cluster",
+    "redis-stack-server",
+    "valkey",
+];
 
 /// An empty ext4 file system with one directory uses 28 KiB.
 const EMPTY_VOLUME_BYTES: u64 = 32 << 10;
@@ -72,7 +79,8 @@ pub(crate) struct EphemeralData<'a> {
     pub(crate) beside_claim: Option<String>,
 }
 
-/// Finds the database container whose data is on no PVC. Unknown without a pod: the pod template may reference PVCs itself.
+/// Finds the database container whose data is on no PVC. Unknown without a pod: the pod template
+/// may reference PVCs itself.
 pub(crate) fn ephemeral_data<'a>(
     context: &SetContext<'a>,
     recognised: &Recognised,
@@ -85,18 +93,36 @@ pub(crate) fn ephemeral_data<'a>(
     let templates = &context.workload.claim_templates;
     let claimed = |volume: &str| {
         templates.iter().any(|template| template.name == volume)
-            || context.pods().any(|pod| pod.claims.iter().any(|(name, _)| name == volume))
+            || context
+                .pods()
+                .any(|pod| pod.claims.iter().any(|(name, _)| name == volume))
     };
     let has_claims = !templates.is_empty() || context.pods().any(|pod| !pod.claims.is_empty());
     let mounts_one = container.mounts.iter().any(|(volume, _)| claimed(volume));
     // A container without known mounts is assumed to use the PVC.
     if has_claims && (mounts_one || container.mounts.is_empty()) {
-        let misplaced = |ordinal| misplaced_data(context, ordinal, recognised, topology).value()?.clone();
+        let misplaced = |ordinal| {
+            misplaced_data(context, ordinal, recognised, topology)
+                .value()?
+                .clone()
+        };
         let beside_claim = Some(context.ordinals.iter().find_map(misplaced)?);
-        return Some(EphemeralData { container, cache: false, node_directory: false, is_certain: true, beside_claim });
+        return Some(EphemeralData {
+            container,
+            cache: false,
+            node_directory: false,
+            is_certain: true,
+            beside_claim,
+        });
     }
-    let members = || context.pods().filter_map(|pod| topology.member(&pod.name()));
-    let reports = |stores_data: bool| members().any(|member| member.stores_data.value() == Some(&stores_data));
+    let members = || {
+        context
+            .pods()
+            .filter_map(|pod| topology.member(&pod.name()))
+    };
+    let reports = |stores_data: bool| {
+        members().any(|member| member.stores_data.value() == Some(&stores_data))
+    };
     let is_certain = reports(true);
     // All pods have the same template, so those that did not respond are like the others.
     if !is_certain && reports(false) {
@@ -104,7 +130,9 @@ pub(crate) fn ephemeral_data<'a>(
     }
     let ephemeral = &context.workload.template.ephemeral_volumes;
     let node_directory = container.mounts.iter().any(|(volume, _)| {
-        ephemeral.iter().any(|ephemeral| ephemeral.name == *volume && ephemeral.kind == EphemeralKind::HostPath)
+        ephemeral
+            .iter()
+            .any(|ephemeral| ephemeral.name == *volume && ephemeral.kind == EphemeralKind::HostPath)
     });
     Some(EphemeralData {
         container,
@@ -129,43 +157,74 @@ pub(crate) fn misplaced_data(
             .member(&ordinal.name)
             .filter(|one| one.role.value().is_some() && one.stores_data == Known::Value(true))?;
         let is_claim = |volume: &str| pod.claims.iter().any(|(name, _)| name == volume);
-        let (_, mounted) = container.mounts.iter().find(|(volume, _)| is_claim(volume))?;
+        let (_, mounted) = container
+            .mounts
+            .iter()
+            .find(|(volume, _)| is_claim(volume))?;
 
         let is_measured = context.index.seconds_since(pod.meta.created) > Some(MEASURED_SECONDS)
             && !CACHE_IMAGES.contains(&container.image_base());
-        let own_usage =
-            ordinal.claims.iter().map(|pvc| Some(pvc.usage.filter(|_| is_measured && !pvc.is_node_disk())?.used_bytes));
-        let used =
-            own_usage.collect::<Option<Vec<u64>>>().and_then(|all| all.into_iter().max()).filter(|used| *used > 0);
+        let own_usage = ordinal.claims.iter().map(|pvc| {
+            Some(
+                pvc.usage
+                    .filter(|_| is_measured && !pvc.is_node_disk())?
+                    .used_bytes,
+            )
+        });
+        let used = own_usage
+            .collect::<Option<Vec<u64>>>()
+            .and_then(|all| all.into_iter().max())
+            .filter(|used| *used > 0);
         if let Some(used) = used.filter(|used| *used <= EMPTY_VOLUME_BYTES) {
-            let directory = member.data_directory.as_ref().map(|path| format!(" in {path}")).unwrap_or_default();
+            let directory = member
+                .data_directory
+                .as_ref()
+                .map(|path| format!(" in {path}"))
+                .unwrap_or_default();
             let used = crate::phrase::bytes(used);
             return Some(Some(format!(
                 "{} has data{directory}, but its PVC at {mounted} has only {used}",
                 ordinal.name
             )));
         }
-        let directory = member.data_directory.as_ref().or(container.data_directory.as_ref());
-        let Some(directory) = directory.filter(|path| path.starts_with('/') && !path.contains('$')) else {
+        let directory = member
+            .data_directory
+            .as_ref()
+            .or(container.data_directory.as_ref());
+        let Some(directory) = directory.filter(|path| path.starts_with('/') && !path.contains('$'))
+        else {
             return used.map(|_| None);
         };
-        let above = container.mounts.iter().filter(|(_, path)| std::path::Path::new(directory).starts_with(path));
+        let above = container
+            .mounts
+            .iter()
+            .filter(|(_, path)| std::path::Path::new(directory).starts_with(path));
         // Outside all mounts, it may be a link to a volume that is in use.
         let is_on_claim = above
             .max_by_key(|(_, path)| path.len())
             .map(|(volume, _)| is_claim(volume))
             .or(used.is_none().then_some(false))?;
-        Some((!is_on_claim).then(|| format!("the data directory is {directory}, but the PVC is at {mounted}")))
+        Some(
+            (!is_on_claim)
+                .then(|| format!("the data directory is {directory}, but the PVC is at {mounted}")),
+        )
     };
-    Known::or_unknown(measure(), "neither the data directory nor the usage of the volume is known")
+    Known::or_unknown(
+        measure(),
+        "neither the data directory nor the usage of the volume is known",
+    )
 }
 
-fn database_container<'a>(context: &SetContext<'a>, recognised: &Recognised) -> Option<&'a ContainerSpec> {
+fn database_container<'a>(
+    context: &SetContext<'a>,
+    recognised: &Recognised,
+) -> Option<&'a ContainerSpec> {
     let containers = &context.workload.template.containers;
     let known = |container: &&ContainerSpec| {
         let base = container.image_base();
         // The router of a sharded MongoDB has the image of the server.
-        container.name.as_str() != "mongos" && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
+        container.name.as_str() != "mongos"
+            && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
     };
     containers.iter().find(known).or_else(|| {
         let engine = engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;

@@ -1,7 +1,8 @@
 //! Which StatefulSets form one database.
 //!
-//! Kubernetes objects decide which pods are queried; only the engine decides who counts. Identifiers of an engine never join
-//! StatefulSets: a restored copy keeps them, and many are defaults.
+//! Kubernetes objects decide which pods are queried; only the engine decides who counts.
+//! Identifiers of an engine never join StatefulSets: a restored copy keeps them, and many are
+//! defaults.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -10,13 +11,20 @@ use super::index::{Index, selects_labels};
 use super::members;
 use crate::analyze::{Criteria, POD_NAME_LABEL};
 use crate::engines;
-use crate::model::{DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload};
+use crate::model::{
+    DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload,
+};
 
 /// Labels with which an operator names a cluster that has several owners, one for each datacenter.
 const CLUSTER_LABELS: &[&str] = &["cassandra.datastax.com/cluster"];
 
-/// Labels that distinguish the shards of an installation. Each has its own primary or its own replicas.
-const SHARD_LABELS: &[&str] = &["app.kubernetes.io/replset", "clickhouse.altinity.com/shard", "shard"];
+/// Labels that distinguish the shards of an installation. Each has its own primary or its own
+/// replicas.
+const SHARD_LABELS: &[&str] = &[
+    "app.kubernetes.io/replset",
+    "clickhouse.altinity.com/shard",
+    "shard",
+];
 
 /// Components of a sharded MongoDB that are not members of a shard.
 const SEPARATE_COMPONENTS: &[&str] = &["configsvr", "configsvr-arbiter", "mongos"];
@@ -42,7 +50,9 @@ pub fn group_by_objects(snapshot: &mut Snapshot) {
     for (position, set) in snapshot.workloads.iter().enumerate() {
         for (rank, (scope, evidence)) in evidence_of(set).into_iter().enumerate() {
             let key = (set.meta.namespace.clone(), scope, evidence.clone());
-            let (_, sets) = joined.entry(key.clone()).or_insert_with(|| (evidence, Vec::new()));
+            let (_, sets) = joined
+                .entry(key.clone())
+                .or_insert_with(|| (evidence, Vec::new()));
             sets.push(position);
             order.extend((sets.len() == 2).then_some((rank, key)));
         }
@@ -66,9 +76,17 @@ pub fn group_all(snapshot: &mut Snapshot) {
 
 /// Joins the StatefulSets whose pods the members of another one name as their source or as members.
 pub fn group_by_links(snapshot: &mut Snapshot, criteria: &Criteria) {
-    let links = if snapshot.probes.is_empty() { Vec::new() } else { find_links(snapshot, criteria) };
+    let links = if snapshot.probes.is_empty() {
+        Vec::new()
+    } else {
+        find_links(snapshot, criteria)
+    };
     for link in &links {
-        let sets = snapshot.workloads.iter().enumerate().filter(|(_, set)| link.contains(&set.meta.uid));
+        let sets = snapshot
+            .workloads
+            .iter()
+            .enumerate()
+            .filter(|(_, set)| link.contains(&set.meta.uid));
         let positions: Vec<usize> = sets.map(|(position, _)| position).collect();
         join(&mut snapshot.workloads, &positions, &link_evidence());
     }
@@ -76,66 +94,127 @@ pub fn group_by_links(snapshot: &mut Snapshot, criteria: &Criteria) {
 }
 
 fn link_evidence() -> Evidence {
-    Evidence { description: "the addresses that its members report".to_owned(), detail: String::new(), name: None }
+    Evidence {
+        description: "the addresses that its members report".to_owned(),
+        detail: String::new(),
+        name: None,
+    }
 }
 
-/// The engine and the shard, which must be equal in all StatefulSets of a database; `None` for a StatefulSet that is never joined.
+/// The engine and the shard, which must be equal in all StatefulSets of a database; `None` for a
+/// StatefulSet that is never joined.
 fn scope_of(set: &Workload) -> Option<(&'static str, String)> {
     let (engine, _) = engines::recognise(set, None);
     let labels = &set.template.labels;
-    let component =
-        labels.get("app.kubernetes.io/component").filter(|name| SEPARATE_COMPONENTS.contains(&name.as_str()));
+    let component = labels
+        .get("app.kubernetes.io/component")
+        .filter(|name| SEPARATE_COMPONENTS.contains(&name.as_str()));
     let shard = component.or_else(|| SHARD_LABELS.iter().find_map(|key| labels.get(*key)));
-    let shard = shard.and_then(|name| name.strip_suffix("-arbiter").or(Some(name))).unwrap_or_default();
-    engine.spans_statefulsets.then(|| (engine.name, shard.to_owned()))
+    let shard = shard
+        .and_then(|name| name.strip_suffix("-arbiter").or(Some(name)))
+        .unwrap_or_default();
+    engine
+        .spans_statefulsets
+        .then(|| (engine.name, shard.to_owned()))
 }
 
-/// The evidence of a StatefulSet, the strongest first. Labels are those of the template: Argo CD overwrites those of the StatefulSet.
+/// The evidence of a StatefulSet, the strongest first. Labels are those of the template: Argo CD
+/// overwrites those of the StatefulSet.
 fn evidence_of(set: &Workload) -> Vec<((&'static str, String), Evidence)> {
-    let Some((engine, shard)) = scope_of(set) else { return Vec::new() };
+    let Some((engine, shard)) = scope_of(set) else {
+        return Vec::new();
+    };
     let evidence = |description: String, detail: &str, name: Option<&String>| Evidence {
         description,
         detail: detail.to_owned(),
         name: name.cloned(),
     };
     if let Some(name) = set.meta.annotations.get(DATABASE_ANNOTATION) {
-        return vec![((engine, String::new()), evidence(format!("annotation {DATABASE_ANNOTATION}"), "", Some(name)))];
+        return vec![(
+            (engine, String::new()),
+            evidence(format!("annotation {DATABASE_ANNOTATION}"), "", Some(name)),
+        )];
     }
     let label = |keys: &[&str]| keys.iter().find_map(|key| set.template.labels.get(*key));
-    let cluster =
-        CLUSTER_LABELS.iter().find_map(|key| Some(evidence(format!("label {key}"), "", Some(label(&[key])?))));
+    let cluster = CLUSTER_LABELS
+        .iter()
+        .find_map(|key| Some(evidence(format!("label {key}"), "", Some(label(&[key])?))));
     let owner = set.meta.controller().map(|owner| {
         let name = shard.is_empty().then_some(&owner.name);
-        evidence(format!("{}/{}", owner.kind.to_lowercase(), owner.name), owner.uid.as_str(), name)
+        evidence(
+            format!("{}/{}", owner.kind.to_lowercase(), owner.name),
+            owner.uid.as_str(),
+            name,
+        )
     });
-    let service = (!set.service.is_empty()).then(|| evidence(format!("service/{}", set.service), "", None));
+    let service =
+        (!set.service.is_empty()).then(|| evidence(format!("service/{}", set.service), "", None));
     // An alias renames the chart, so two aliases of one chart are two databases.
-    let chart = ["helm.sh/chart", "chart"].iter().find_map(|key| label(&[key]).or(set.meta.labels.get(*key)));
+    let chart = ["helm.sh/chart", "chart"]
+        .iter()
+        .find_map(|key| label(&[key]).or(set.meta.labels.get(*key)));
     let release = label(&["app.kubernetes.io/instance", "release"])
         .zip(label(&["app.kubernetes.io/name", "app"]))
         .filter(|_| chart.is_some())
-        .map(|(release, name)| (release, if COMPONENT_NAMES.contains(&name.as_str()) { "" } else { name }))
+        .map(|(release, name)| {
+            (
+                release,
+                if COMPONENT_NAMES.contains(&name.as_str()) {
+                    ""
+                } else {
+                    name
+                },
+            )
+        })
         .map(|(release, name)| evidence(format!("Helm release {release}"), name, None));
-    [cluster, owner, service, release].into_iter().flatten().map(|one| ((engine, shard.clone()), one)).collect()
+    [cluster, owner, service, release]
+        .into_iter()
+        .flatten()
+        .map(|one| ((engine, shard.clone()), one))
+        .collect()
 }
 
 /// Makes one database of these StatefulSets and of the databases that they belong to.
 fn join(sets: &mut [Workload], positions: &[usize], evidence: &Evidence) {
-    let is_joined = |set: &Workload| positions.iter().any(|position| sets[*position].is_in_database_of(set));
-    let joined: Vec<usize> = (0..sets.len()).filter(|position| is_joined(&sets[*position])).collect();
+    let is_joined = |set: &Workload| {
+        positions
+            .iter()
+            .any(|position| sets[*position].is_in_database_of(set))
+    };
+    let joined: Vec<usize> = (0..sets.len())
+        .filter(|position| is_joined(&sets[*position]))
+        .collect();
     let [first, _, ..] = joined[..] else { return };
-    if joined.iter().all(|position| sets[first].is_in_database_of(&sets[*position])) {
+    if joined
+        .iter()
+        .all(|position| sets[first].is_in_database_of(&sets[*position]))
+    {
         return;
     }
-    let names = joined.iter().map(|position| sets[*position].meta.name.as_str());
+    let names = joined
+        .iter()
+        .map(|position| sets[*position].meta.name.as_str());
     let is_taken = |name: &String| {
-        let others = sets.iter().filter(|set| set.meta.namespace == sets[first].meta.namespace && !is_joined(set));
-        name.is_empty() || others.flat_map(|set| [set.meta.name.as_str(), set.database_name()]).any(|one| one == name)
+        let others = sets
+            .iter()
+            .filter(|set| set.meta.namespace == sets[first].meta.namespace && !is_joined(set));
+        name.is_empty()
+            || others
+                .flat_map(|set| [set.meta.name.as_str(), set.database_name()])
+                .any(|one| one == name)
     };
-    let name = evidence.name.clone().into_iter().chain([common_start(names.clone())]).find(|name| !is_taken(name));
+    let name = evidence
+        .name
+        .clone()
+        .into_iter()
+        .chain([common_start(names.clone())])
+        .find(|name| !is_taken(name));
     let name = name.unwrap_or_else(|| names.min().unwrap_or_default().to_owned());
-    let database =
-        Database { name, grouped_by: evidence.description.clone(), is_inferred: *evidence == link_evidence() };
+    let database = Database {
+        name,
+        grouped_by: evidence.description.clone(),
+        is_inferred: *evidence == link_evidence(),
+    };
     for position in joined {
         sets[position].database = Some(database.clone());
     }
@@ -144,16 +223,34 @@ fn join(sets: &mut [Workload], positions: &[usize], evidence: &Evidence) {
 /// The words with which all names begin: `orders` for `orders-primary` and `orders-read`.
 fn common_start<'n>(names: impl Iterator<Item = &'n str>) -> String {
     let common = |one: Vec<&'n str>, other: Vec<&'n str>| {
-        one.into_iter().zip(other).take_while(|(one, other)| one == other).map(|(word, _)| word).collect()
+        one.into_iter()
+            .zip(other)
+            .take_while(|(one, other)| one == other)
+            .map(|(word, _)| word)
+            .collect()
     };
-    names.map(|name| name.split('-').collect()).reduce(common).unwrap_or_default().join("-")
+    names
+        .map(|name| name.split('-').collect())
+        .reduce(common)
+        .unwrap_or_default()
+        .join("-")
 }
 
-/// Members address a StatefulSet with one pod by its Service. A Service that may select other pods later is no name of a pod.
+/// Members address a StatefulSet with one pod by its Service. A Service that may select other pods
+/// later is no name of a pod.
 fn add_service_names(snapshot: &mut Snapshot) {
     let mut names: BTreeMap<&Uid, Vec<String>> = BTreeMap::new();
-    for set in snapshot.workloads.iter().filter(|set| set.database.is_some() && set.replicas == 1) {
-        let siblings = || snapshot.workloads.iter().filter(|other| set.is_in_database_of(other));
+    for set in snapshot
+        .workloads
+        .iter()
+        .filter(|set| set.database.is_some() && set.replicas == 1)
+    {
+        let siblings = || {
+            snapshot
+                .workloads
+                .iter()
+                .filter(|other| set.is_in_database_of(other))
+        };
         let own = snapshot.services.iter().filter(|service| {
             let selects = |set: &&Workload| selects_labels(service, &set.template.labels);
             service.meta.namespace == set.meta.namespace
@@ -161,25 +258,47 @@ fn add_service_names(snapshot: &mut Snapshot) {
                 && selects(&set)
                 && siblings().filter(selects).count() == 1
         });
-        names.insert(&set.meta.uid, own.map(|service| service.meta.name.clone()).collect());
+        names.insert(
+            &set.meta.uid,
+            own.map(|service| service.meta.name.clone()).collect(),
+        );
     }
     let mut by_pod: HashMap<_, Vec<&Service>> = HashMap::new();
     for service in &snapshot.services {
         if let Some(pod) = dedicated_pod(service) {
-            by_pod.entry((service.meta.namespace.as_str(), pod)).or_default().push(service);
+            by_pod
+                .entry((service.meta.namespace.as_str(), pod))
+                .or_default()
+                .push(service);
         }
     }
     for pod in &mut snapshot.pods {
-        let dedicated = by_pod.get(&(pod.meta.namespace.as_str(), pod.meta.name.as_str())).cloned().unwrap_or_default();
-        let of_set = pod.meta.controller().and_then(|owner| names.get(&owner.uid)).into_iter().flatten();
-        pod.service_names = of_set.chain(dedicated.iter().map(|service| &service.meta.name)).cloned().collect();
-        let with_address = dedicated.iter().filter(|service| !service.is_headless() && !service.cluster_ip.is_empty());
-        pod.service_ips = with_address.map(|service| service.cluster_ip.clone()).collect();
+        let dedicated = by_pod
+            .get(&(pod.meta.namespace.as_str(), pod.meta.name.as_str()))
+            .cloned()
+            .unwrap_or_default();
+        let of_set = pod
+            .meta
+            .controller()
+            .and_then(|owner| names.get(&owner.uid))
+            .into_iter()
+            .flatten();
+        pod.service_names = of_set
+            .chain(dedicated.iter().map(|service| &service.meta.name))
+            .cloned()
+            .collect();
+        let with_address = dedicated
+            .iter()
+            .filter(|service| !service.is_headless() && !service.cluster_ip.is_empty());
+        pod.service_ips = with_address
+            .map(|service| service.cluster_ip.clone())
+            .collect();
     }
 }
 
-/// The pod that a Service stands for, as in charts that give each member a stable address. A Service for writes may select a pod by
-/// name, too, but it moves with the primary and so has no ordinal in its own name.
+/// The pod that a Service stands for, as in charts that give each member a stable address. A
+/// Service for writes may select a pod by name, too, but it moves with the primary and so has no
+/// ordinal in its own name.
 fn dedicated_pod(service: &Service) -> Option<&str> {
     let pod = service.selector.get(POD_NAME_LABEL)?;
     let (set, ordinal) = pod.rsplit_once('-')?;
@@ -187,17 +306,23 @@ fn dedicated_pod(service: &Service) -> Option<&str> {
     (count(&service.meta.name) > count(set)).then_some(pod)
 }
 
-/// Pairs of StatefulSets in different databases, of which the first one names exactly one pod of the second.
+/// Pairs of StatefulSets in different databases, of which the first one names exactly one pod of
+/// the second.
 fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     let index = Index::new(snapshot);
-    // One annotation does not separate members that replicate from each other: the other one may just be missing.
+    // One annotation does not separate members that replicate from each other: the other one may
+    // just be missing.
     let is_annotated = |set: &Workload| set.meta.annotations.contains_key(DATABASE_ANNOTATION);
     let mut links = HashSet::new();
     for sets in snapshot.databases() {
         let database = DatabaseContext::new(&index, &sets);
         let own = database.first().workload;
-        let is_probed = database.pods().any(|pod| index.outputs(pod).next().is_some());
-        let Some(scope) = is_probed.then(|| scope_of(own)).flatten() else { continue };
+        let is_probed = database
+            .pods()
+            .any(|pod| index.outputs(pod).next().is_some());
+        let Some(scope) = is_probed.then(|| scope_of(own)).flatten() else {
+            continue;
+        };
         let (_, topology) = members::read(&database, criteria);
         let hosts = foreign_hosts(&topology, &database);
         let others = snapshot.workloads.iter().filter(|set| {
@@ -207,14 +332,23 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
                 && (!is_annotated(own) || !is_annotated(set))
                 && scope_of(set).as_ref() == Some(&scope)
         });
-        let pods: Vec<(&Workload, &Pod)> =
-            others.flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod))).collect();
+        let pods: Vec<(&Workload, &Pod)> = others
+            .flat_map(|set| index.members(set).into_iter().map(move |pod| (set, pod)))
+            .collect();
         for host in hosts {
-            let service = host.split('.').next().and_then(|name| index.service(own.meta.namespace.as_str(), name));
-            let service = service.filter(|service| service.is_host(host) && !service.selector.is_empty());
-            let is_selected = |pod: &Pod| service.is_some_and(|service| selects_labels(service, &pod.meta.labels));
-            if let [(set, _)] =
-                pods.iter().filter(|(_, pod)| pod.is_host(host) || is_selected(pod)).collect::<Vec<_>>()[..]
+            let service = host
+                .split('.')
+                .next()
+                .and_then(|name| index.service(own.meta.namespace.as_str(), name));
+            let service =
+                service.filter(|service| service.is_host(host) && !service.selector.is_empty());
+            let is_selected = |pod: &Pod| {
+                service.is_some_and(|service| selects_labels(service, &pod.meta.labels))
+            };
+            if let [(set, _)] = pods
+                .iter()
+                .filter(|(_, pod)| pod.is_host(host) || is_selected(pod))
+                .collect::<Vec<_>>()[..]
             {
                 links.insert([own.meta.uid.clone(), set.meta.uid.clone()]);
             }
@@ -225,17 +359,31 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     links
 }
 
-/// The words in the reports of the members that may be hosts outside their database. A standby cluster is a database of its own.
+/// The words in the reports of the members that may be hosts outside their database. A standby
+/// cluster is a database of its own.
 fn foreign_hosts<'t>(topology: &'t Topology, database: &DatabaseContext<'_>) -> Vec<&'t str> {
-    if topology.members.iter().any(|member| member.role.value() == Some(&Role::StandbyLeader)) {
+    if topology
+        .members
+        .iter()
+        .any(|member| member.role.value() == Some(&Role::StandbyLeader))
+    {
         return Vec::new();
     }
-    let sources =
-        topology.members.iter().flat_map(|member| member.source.iter().chain(member.followers.iter().flatten()));
-    let listed = topology.listed_hosts.iter().chain(topology.members_without_pod.value().into_iter().flatten());
+    let sources = topology.members.iter().flat_map(|member| {
+        member
+            .source
+            .iter()
+            .chain(member.followers.iter().flatten())
+    });
+    let listed = topology
+        .listed_hosts
+        .iter()
+        .chain(topology.members_without_pod.value().into_iter().flatten());
     let texts = sources.chain(&topology.upstream).chain(listed);
     let words = texts.flat_map(|text| text.split([' ', '@', ':', '(', ')', ',', '/']));
-    words.filter(|word| !database.pods().any(|pod| pod.is_host(word))).collect()
+    words
+        .filter(|word| !database.pods().any(|pod| pod.is_host(word)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -245,23 +393,44 @@ mod tests {
 
     /// A StatefulSet with its own Service, and template labels written as `key=value`.
     fn set(name: &str, image: &str, labels: &[&str]) -> Workload {
-        let mut set = Workload { service: name.to_owned(), ..Workload::default() };
+        let mut set = Workload {
+            service: name.to_owned(),
+            ..Workload::default()
+        };
         (set.meta.name, set.meta.uid) = (name.to_owned(), name.into());
-        set.template.containers = vec![ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() }];
+        set.template.containers = vec![ContainerSpec {
+            image: image.to_owned(),
+            ..ContainerSpec::default()
+        }];
         let pairs = labels.iter().filter_map(|label| label.split_once('='));
-        set.template.labels = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        set.template.labels = pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
         set
     }
 
     fn databases(workloads: impl IntoIterator<Item = Workload>) -> Vec<String> {
-        let mut snapshot = Snapshot { workloads: workloads.into_iter().collect(), ..Snapshot::default() };
+        let mut snapshot = Snapshot {
+            workloads: workloads.into_iter().collect(),
+            ..Snapshot::default()
+        };
         group_by_objects(&mut snapshot);
-        snapshot.databases().iter().map(|sets| format!("{} {}", sets[0].database_name(), sets.len())).collect()
+        snapshot
+            .databases()
+            .iter()
+            .map(|sets| format!("{} {}", sets[0].database_name(), sets.len()))
+            .collect()
     }
 
     #[test]
     fn a_release_joins_only_the_statefulsets_of_one_chart_and_engine() {
-        let release = |name, image, app| set(name, image, &["release=shop", "chart=any-1.0", &format!("app={app}")]);
+        let release = |name, image, app| {
+            set(
+                name,
+                image,
+                &["release=shop", "chart=any-1.0", &format!("app={app}")],
+            )
+        };
         let sets = [
             release("shop-cache-master", "redis:7", "cache"),
             release("shop-cache-replicas", "redis:7", "cache"),
@@ -270,18 +439,34 @@ mod tests {
             release("shop-web", "nginx", "web"),
             release("shop-web-canary", "nginx", "web"),
         ];
-        assert_eq!(databases(sets), ["shop-cache 2", "shop-queue 1", "shop-sql 1", "shop-web 1", "shop-web-canary 1"]);
+        assert_eq!(
+            databases(sets),
+            [
+                "shop-cache 2",
+                "shop-queue 1",
+                "shop-sql 1",
+                "shop-web 1",
+                "shop-web-canary 1"
+            ]
+        );
     }
 
     #[test]
     fn a_service_stands_for_a_pod_only_with_its_ordinal_in_the_name() {
         let is_dedicated = |name: &str, pod: &str| {
-            let mut service = crate::analyze::tests::build::TestCluster::with(|_| {}).snapshot.services.remove(0);
+            let mut service = crate::analyze::tests::build::TestCluster::with(|_| {})
+                .snapshot
+                .services
+                .remove(0);
             service.meta.name = name.to_owned();
-            service.selector.insert(POD_NAME_LABEL.to_owned(), pod.to_owned());
+            service
+                .selector
+                .insert(POD_NAME_LABEL.to_owned(), pod.to_owned());
             dedicated_pod(&service).is_some()
         };
-        assert!(is_dedicated("db-announce-0", "db-server-0") && is_dedicated("db-1-external", "db-1"));
+        assert!(
+            is_dedicated("db-announce-0", "db-server-0") && is_dedicated("db-1-external", "db-1")
+        );
         assert!(!is_dedicated("db-rw", "db-0") && !is_dedicated("shard-0-rw", "shard-0-0"));
     }
 
@@ -290,13 +475,20 @@ mod tests {
         let plain = |name| set(name, "postgres:17", &["release=prod", "app=postgres"]);
         let mut elsewhere = plain("a");
         elsewhere.meta.namespace = "other".into();
-        assert_eq!(databases([plain("a"), plain("b"), elsewhere]), ["a 1", "b 1", "a 1"]);
+        assert_eq!(
+            databases([plain("a"), plain("b"), elsewhere]),
+            ["a 1", "b 1", "a 1"]
+        );
     }
 
     #[test]
     fn each_shard_of_an_owner_is_a_database_with_a_unique_name() {
         let owned = |name: &str, shard: &str| {
-            let mut set = set(name, "mongo:8", &[&format!("app.kubernetes.io/replset={shard}")]);
+            let mut set = set(
+                name,
+                "mongo:8",
+                &[&format!("app.kubernetes.io/replset={shard}")],
+            );
             set.meta.owners.push(OwnerReference {
                 name: "m".into(),
                 uid: "1".into(),

@@ -8,8 +8,8 @@ use super::reach::Reach;
 use super::{Assessment, Head, PdbSummary, Rollout, ServiceSummary, owners, poolers, rows};
 use crate::analyze::names;
 use crate::model::{
-    ClaimPolicy, Known, Member, Pdb, PodManagement, PodName, Recognised, Resource, Role, Sessions, Topology,
-    UpdateStrategy,
+    ClaimPolicy, Known, Member, Pdb, PodManagement, PodName, Recognised, Resource, Role, Sessions,
+    Topology, UpdateStrategy,
 };
 
 pub(crate) fn head(
@@ -21,7 +21,10 @@ pub(crate) fn head(
 ) -> Head {
     let workload = context.workload;
     let (update_strategy, partition, max_unavailable) = describe_update_strategy(&workload.update);
-    let no_pods = context.index.gap(Resource::Pods).map_or("no pod is running", |gap| &gap.why);
+    let no_pods = context
+        .index
+        .gap(Resource::Pods)
+        .map_or("no pod is running", |gap| &gap.why);
     Head {
         namespace: workload.meta.namespace.clone(),
         name: workload.name(),
@@ -65,14 +68,25 @@ fn ready(context: &SetContext<'_>) -> Option<u32> {
     if context.lacks_pods() {
         return status.is_reported().then_some(status.ready);
     }
-    u32::try_from(context.desired_ordinals().filter(|ordinal| ordinal.is_ready()).count()).ok()
+    u32::try_from(
+        context
+            .desired_ordinals()
+            .filter(|ordinal| ordinal.is_ready())
+            .count(),
+    )
+    .ok()
 }
 
 fn describe_update_strategy(strategy: &UpdateStrategy) -> (String, Option<u32>, Option<String>) {
     match strategy {
-        UpdateStrategy::RollingUpdate { partition, max_unavailable } => {
-            ("RollingUpdate".to_owned(), Some(*partition).filter(|partition| *partition > 0), max_unavailable.clone())
-        }
+        UpdateStrategy::RollingUpdate {
+            partition,
+            max_unavailable,
+        } => (
+            "RollingUpdate".to_owned(),
+            Some(*partition).filter(|partition| *partition > 0),
+            max_unavailable.clone(),
+        ),
         UpdateStrategy::OnDelete => ("OnDelete".to_owned(), None, None),
         UpdateStrategy::Other(name) => (name.clone(), None, None),
     }
@@ -82,7 +96,11 @@ fn describe_update_strategy(strategy: &UpdateStrategy) -> (String, Option<u32>, 
 fn timeline(topology: &Topology) -> Option<u32> {
     let mut leaders = topology.members.iter().filter(|member| is_leader(member));
     let first = leaders.next()?.timeline;
-    if leaders.all(|other| other.timeline == first) { first } else { None }
+    if leaders.all(|other| other.timeline == first) {
+        first
+    } else {
+        None
+    }
 }
 
 fn policy_name(policy: ClaimPolicy) -> String {
@@ -95,14 +113,22 @@ fn policy_name(policy: ClaimPolicy) -> String {
 /// The members that accept writes. An empty list requires that every member reported its role.
 fn primaries(topology: &Topology, no_pods: &str) -> Known<Vec<PodName>> {
     let writes = |member: &&Member| matches!(member.role.value(), Some(Role::Primary | Role::Peer));
-    let found: Vec<PodName> = topology.members.iter().filter(writes).map(|member| member.pod.clone()).collect();
+    let found: Vec<PodName> = topology
+        .members
+        .iter()
+        .filter(writes)
+        .map(|member| member.pod.clone())
+        .collect();
     if !found.is_empty() {
         return Known::Value(found);
     }
     if topology.members.is_empty() {
         return Known::unknown(no_pods);
     }
-    let unreported = topology.members.iter().filter_map(|member| Some((member.pod.to_string(), member.role.why()?)));
+    let unreported = topology
+        .members
+        .iter()
+        .filter_map(|member| Some((member.pod.to_string(), member.role.why()?)));
     not_reported(&unreported.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
 }
 
@@ -114,10 +140,14 @@ fn not_reported<T>(unreported: &[(String, &str)], topology: &Topology) -> Option
         return Some(Known::unknown(*why));
     }
     let names: Vec<String> = unreported.iter().map(|(name, _)| name.clone()).collect();
-    Some(Known::unknown(format!("not reported by {}", names::list(&names))))
+    Some(Known::unknown(format!(
+        "not reported by {}",
+        names::list(&names)
+    )))
 }
 
-/// The sessions of all members together; unknown if one member's are. The rows and findings give the reasons.
+/// The sessions of all members together; unknown if one member's are. The rows and findings give
+/// the reasons.
 fn sessions(topology: &Topology, no_pods: &str) -> Known<Sessions> {
     if topology.members.is_empty() {
         return Known::unknown(no_pods);
@@ -143,32 +173,60 @@ fn classes(context: &SetContext<'_>) -> Vec<String> {
     let claims = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
     let mut classes: BTreeSet<String> = claims.filter_map(|pvc| pvc.claim?.class.clone()).collect();
     if classes.is_empty() {
-        classes = context.workload.claim_templates.iter().filter_map(|template| template.class.clone()).collect();
+        classes = context
+            .workload
+            .claim_templates
+            .iter()
+            .filter_map(|template| template.class.clone())
+            .collect();
     }
-    classes.into_iter().filter(|class| !class.is_empty()).collect()
+    classes
+        .into_iter()
+        .filter(|class| !class.is_empty())
+        .collect()
 }
 
 fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
-    if let Some(gap) = context.index.gap(Resource::Volumes).or(context.index.gap(Resource::Claims)) {
+    if let Some(gap) = context
+        .index
+        .gap(Resource::Volumes)
+        .or(context.index.gap(Resource::Claims))
+    {
         return Known::unknown(&gap.why);
     }
     let claims = || context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
-    if claims().all(|pvc| pvc.reach == Reach::Unknown) && !context.workload.claim_templates.is_empty() {
+    if claims().all(|pvc| pvc.reach == Reach::Unknown)
+        && !context.workload.claim_templates.is_empty()
+    {
         return Known::unknown("no ordinal has a volume");
     }
     Known::Value(claims().any(|pvc| pvc.reach.node().is_some()))
 }
 
 fn service_summary(context: &SetContext<'_>) -> ServiceSummary {
-    let resolving = context.desired_ordinals().filter(|ordinal| rows::dns(context, ordinal).is_some()).count();
-    let resolved_names = match context.index.gap(Resource::Endpoints).or(context.index.gap(Resource::Pods)) {
+    let resolving = context
+        .desired_ordinals()
+        .filter(|ordinal| rows::dns(context, ordinal).is_some())
+        .count();
+    let resolved_names = match context
+        .index
+        .gap(Resource::Endpoints)
+        .or(context.index.gap(Resource::Pods))
+    {
         Some(gap) => Known::unknown(&gap.why),
-        None if resolving > 0 && context.service.is_some_and(|service| !service.is_headless()) => {
+        None if resolving > 0
+            && context
+                .service
+                .is_some_and(|service| !service.is_headless()) =>
+        {
             Known::unknown("it is not headless")
         }
         None => Known::Value(u32::try_from(resolving).unwrap_or(u32::MAX)),
     };
-    ServiceSummary { name: context.workload.service.clone(), resolved_names }
+    ServiceSummary {
+        name: context.workload.service.clone(),
+        resolved_names,
+    }
 }
 
 fn pdb_summaries(context: &SetContext<'_>) -> Known<Vec<PdbSummary>> {

@@ -6,9 +6,9 @@ use itertools::Itertools;
 
 use super::reach::{NodeAccess, NodeIndex};
 use crate::model::{
-    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, NetworkPolicy, Node, Pdb, Pod,
-    ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage,
-    Workload, parse_ordinal,
+    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, NetworkPolicy, Node,
+    Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot, StorageClass,
+    UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
 };
 
 /// Namespace and name.
@@ -53,33 +53,67 @@ fn name(meta: &Meta) -> Name<'_> {
 fn group_by_name<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a, Vec<V>> {
     let mut groups: Named<'a, Vec<V>> = HashMap::new();
     for ((namespace, name), value) in pairs {
-        groups.entry(namespace).or_default().entry(name).or_default().push(value);
+        groups
+            .entry(namespace)
+            .or_default()
+            .entry(name)
+            .or_default()
+            .push(value);
     }
     groups
 }
 
-pub(super) fn in_namespace<'l, T>(sorted: &'l [T], namespace: &str, meta: fn(&T) -> &Meta) -> &'l [T] {
+pub(super) fn in_namespace<'l, T>(
+    sorted: &'l [T],
+    namespace: &str,
+    meta: fn(&T) -> &Meta,
+) -> &'l [T] {
     let start = sorted.partition_point(|one| meta(one).namespace.as_str() < namespace);
     &sorted[start..sorted.partition_point(|one| meta(one).namespace.as_str() <= namespace)]
 }
 
 fn lookup<'m, V>(groups: &'m Named<'_, Vec<V>>, namespace: &str, name: &str) -> &'m [V] {
-    groups.get(namespace).and_then(|names| names.get(name)).map_or(&[], Vec::as_slice)
+    groups
+        .get(namespace)
+        .and_then(|names| names.get(name))
+        .map_or(&[], Vec::as_slice)
 }
 
 impl<'a> Index<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
-        let usable: Vec<&Node> = snapshot.nodes.iter().filter(|node| accepts_pods(node)).collect();
+        let usable: Vec<&Node> = snapshot
+            .nodes
+            .iter()
+            .filter(|node| accepts_pods(node))
+            .collect();
         Self {
             snapshot,
-            pods: snapshot.pods.iter().map(|pod| (name(&pod.meta), pod)).collect(),
-            controlled: snapshot.pods.iter().filter_map(|pod| Some((controlling_set(pod)?, pod))).into_group_map(),
-            claims: snapshot.claims.iter().map(|claim| (name(&claim.meta), claim)).collect(),
+            pods: snapshot
+                .pods
+                .iter()
+                .map(|pod| (name(&pod.meta), pod))
+                .collect(),
+            controlled: snapshot
+                .pods
+                .iter()
+                .filter_map(|pod| Some((controlling_set(pod)?, pod)))
+                .into_group_map(),
+            claims: snapshot
+                .claims
+                .iter()
+                .map(|claim| (name(&claim.meta), claim))
+                .collect(),
             claims_by_stem: group_by_name(snapshot.claims.iter().filter_map(claim_stem)),
             claim_users: group_by_name(snapshot.pods.iter().flat_map(|pod| {
-                pod.claims.iter().map(move |(_, claim)| ((pod.meta.namespace.as_str(), claim.as_str()), pod))
+                pod.claims
+                    .iter()
+                    .map(move |(_, claim)| ((pod.meta.namespace.as_str(), claim.as_str()), pod))
             })),
-            volumes: snapshot.volumes.iter().map(|volume| (volume.meta.name.as_str(), volume)).collect(),
+            volumes: snapshot
+                .volumes
+                .iter()
+                .map(|volume| (volume.meta.name.as_str(), volume))
+                .collect(),
             volumes_of: group_by_name(snapshot.volumes.iter().filter_map(|volume| {
                 let claim = volume.claim.as_ref()?;
                 Some(((claim.namespace.as_str(), claim.name.as_str()), volume))
@@ -95,11 +129,19 @@ impl<'a> Index<'a> {
                 .iter()
                 .filter_map(|one| Some((one.volume.as_ref()?.as_str(), one)))
                 .into_group_map(),
-            classes: snapshot.classes.iter().map(|class| (class.meta.name.as_str(), class)).collect(),
+            classes: snapshot
+                .classes
+                .iter()
+                .map(|class| (class.meta.name.as_str(), class))
+                .collect(),
             nodes: NodeIndex::new(&snapshot.nodes),
             usable_zones: usable.iter().filter_map(|node| node.zone()).collect(),
             usable,
-            out_of_service: snapshot.nodes.iter().filter(|node| node.is_out_of_service() && node.is_ready()).collect(),
+            out_of_service: snapshot
+                .nodes
+                .iter()
+                .filter(|node| node.is_out_of_service() && node.is_ready())
+                .collect(),
             pdbs: ByLabel::new(
                 snapshot
                     .pdbs
@@ -107,7 +149,11 @@ impl<'a> Index<'a> {
                     .filter(|pdb| pdb.has_selector)
                     .map(|pdb| (pdb.meta.namespace.as_str(), &pdb.selector.labels, pdb)),
             ),
-            services: snapshot.services.iter().map(|service| (name(&service.meta), service)).collect(),
+            services: snapshot
+                .services
+                .iter()
+                .map(|service| (name(&service.meta), service))
+                .collect(),
             services_by_label: ByLabel::new(
                 snapshot
                     .services
@@ -120,13 +166,27 @@ impl<'a> Index<'a> {
                     .autoscalers
                     .iter()
                     .filter(|scaler| scaler.target_kind == "StatefulSet")
-                    .map(|scaler| ((scaler.meta.namespace.as_str(), scaler.target_name.as_str()), scaler)),
+                    .map(|scaler| {
+                        (
+                            (scaler.meta.namespace.as_str(), scaler.target_name.as_str()),
+                            scaler,
+                        )
+                    }),
             ),
             endpoints: endpoints(snapshot),
             events: snapshot
                 .events
                 .iter()
-                .map(|event| ((event.kind.as_str(), event.namespace.as_str(), event.name.as_str()), event))
+                .map(|event| {
+                    (
+                        (
+                            event.kind.as_str(),
+                            event.namespace.as_str(),
+                            event.name.as_str(),
+                        ),
+                        event,
+                    )
+                })
                 .into_group_map(),
             usage: snapshot
                 .usage
@@ -169,7 +229,8 @@ impl<'a> Index<'a> {
         &self.snapshot.gaps
     }
 
-    /// Whether objects of this kind were read. If not, an object that is not listed may still exist.
+    /// Whether objects of this kind were read. If not, an object that is not listed may still
+    /// exist.
     pub(crate) fn has_read(&self, resource: Resource) -> bool {
         self.snapshot.has_read(resource)
     }
@@ -179,9 +240,15 @@ impl<'a> Index<'a> {
         self.pods.get(&(namespace, pod)).copied()
     }
 
-    /// The pods that the StatefulSet controls, matched by uid: a deleted StatefulSet may have had the same name.
+    /// The pods that the StatefulSet controls, matched by uid: a deleted StatefulSet may have had
+    /// the same name.
     pub(crate) fn members(&self, workload: &Workload) -> Vec<&'a Pod> {
-        let pods = self.controlled.get(&name(&workload.meta)).into_iter().flatten().copied();
+        let pods = self
+            .controlled
+            .get(&name(&workload.meta))
+            .into_iter()
+            .flatten()
+            .copied();
         pods.filter(|pod| is_controlled_by(pod, workload)).collect()
     }
 
@@ -225,7 +292,11 @@ impl<'a> Index<'a> {
 
     /// The last lines of a container, if they were read. Only a few containers have them.
     pub(crate) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a str> {
-        let log = self.snapshot.logs.iter().find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
+        let log = self
+            .snapshot
+            .logs
+            .iter()
+            .find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
         Some(&log.text)
     }
 
@@ -243,7 +314,9 @@ impl<'a> Index<'a> {
     }
 
     pub(crate) fn policies_in(&self, namespace: &str) -> &'a [NetworkPolicy] {
-        in_namespace(&self.snapshot.network_policies, namespace, |policy| &policy.meta)
+        in_namespace(&self.snapshot.network_policies, namespace, |policy| {
+            &policy.meta
+        })
     }
 
     pub(crate) fn pods_in(&self, namespace: &str) -> &'a [Pod] {
@@ -260,7 +333,11 @@ impl<'a> Index<'a> {
 
     /// The state of the nodes that can use a volume. Nodes that were not read count as available.
     pub(crate) fn node_access(&self, volume: &Volume) -> NodeAccess<'a> {
-        if self.has_read(Resource::Nodes) { self.nodes.access(volume) } else { NodeAccess::Available }
+        if self.has_read(Resource::Nodes) {
+            self.nodes.access(volume)
+        } else {
+            NodeAccess::Available
+        }
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &'a Node> {
@@ -284,7 +361,8 @@ impl<'a> Index<'a> {
 
     /// The PDBs that select a pod with these labels.
     pub(crate) fn pdbs(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Pdb> {
-        self.pdbs.find(namespace, labels, |pdb| pdb.selector.matches(labels))
+        self.pdbs
+            .find(namespace, labels, |pdb| pdb.selector.matches(labels))
     }
 
     pub(crate) fn service(&self, namespace: &str, service: &str) -> Option<&'a Service> {
@@ -293,39 +371,70 @@ impl<'a> Index<'a> {
 
     /// Whether a Service has this IP address. Scans all Services.
     pub(crate) fn is_service_address(&self, ip: &str) -> bool {
-        self.snapshot.services.iter().any(|service| service.cluster_ip == ip)
+        self.snapshot
+            .services
+            .iter()
+            .any(|service| service.cluster_ip == ip)
     }
 
     /// The Services that select a pod with these labels.
-    pub(crate) fn services_selecting(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Service> {
-        self.services_by_label.find(namespace, labels, |service| selects_labels(service, labels))
+    pub(crate) fn services_selecting(
+        &self,
+        namespace: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> Vec<&'a Service> {
+        self.services_by_label
+            .find(namespace, labels, |service| selects_labels(service, labels))
     }
 
     pub(crate) fn autoscalers(&self, workload: &Workload) -> &[&'a Autoscaler] {
-        lookup(&self.autoscalers, workload.meta.namespace.as_str(), &workload.meta.name)
+        lookup(
+            &self.autoscalers,
+            workload.meta.namespace.as_str(),
+            &workload.meta.name,
+        )
     }
 
     /// The endpoint behind `hostname.service.namespace`.
-    pub(crate) fn endpoint(&self, namespace: &str, service: &str, hostname: &str) -> Option<&'a Endpoint> {
+    pub(crate) fn endpoint(
+        &self,
+        namespace: &str,
+        service: &str,
+        hostname: &str,
+    ) -> Option<&'a Endpoint> {
         self.endpoints.get(&(namespace, service, hostname)).copied()
     }
 
     /// The events of an object, without those of an earlier object of the same name.
     pub(crate) fn events(&self, kind: &'a str, meta: &'a Meta) -> impl Iterator<Item = &'a Event> {
         let (namespace, name) = name(meta);
-        let events = self.events.get(&(kind, namespace, name)).into_iter().flatten().copied();
+        let events = self
+            .events
+            .get(&(kind, namespace, name))
+            .into_iter()
+            .flatten()
+            .copied();
         events.filter(|event| event.uid.is_empty() || meta.uid.is_empty() || event.uid == meta.uid)
     }
 
     /// The usage of a PVC. If several pods mount it, the given pod's measurement is preferred.
     pub(crate) fn usage(&self, namespace: &str, claim: &str, pod: &str) -> Option<&'a VolumeUsage> {
         let found = self.usage.get(&(namespace, claim))?;
-        found.iter().find(|usage| usage.pod.as_str() == pod).or(found.first()).copied()
+        found
+            .iter()
+            .find(|usage| usage.pod.as_str() == pod)
+            .or(found.first())
+            .copied()
     }
 
     /// The probe output of exactly this pod, not of an earlier one of the same name.
     pub(crate) fn outputs(&self, pod: &'a Pod) -> impl Iterator<Item = &'a ProbeOutput> {
-        let outputs = self.probes.get(&name(&pod.meta)).into_iter().flatten().copied();
+        let outputs = self
+            .probes
+            .get(&name(&pod.meta))
+            .into_iter()
+            .flatten()
+            .copied();
         outputs.filter(|output| output.pod_uid == pod.meta.uid)
     }
 }
@@ -335,39 +444,67 @@ pub(crate) fn accepts_pods(node: &Node) -> bool {
     node.is_ready()
         && !node.unschedulable
         && node.meta.deleting.is_none()
-        && !node.taints.iter().any(|taint| matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute"))
+        && !node
+            .taints
+            .iter()
+            .any(|taint| matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute"))
 }
 
 /// Whether a Service selects pods with these labels.
 pub(crate) fn selects_labels(service: &Service, labels: &BTreeMap<String, String>) -> bool {
-    !service.selector.is_empty() && service.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+    !service.selector.is_empty()
+        && service
+            .selector
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
 }
 
 fn controlling_set(pod: &Pod) -> Option<Name<'_>> {
-    let owner = pod.meta.controller().filter(|owner| owner.kind == "StatefulSet")?;
+    let owner = pod
+        .meta
+        .controller()
+        .filter(|owner| owner.kind == "StatefulSet")?;
     Some((pod.meta.namespace.as_str(), owner.name.as_str()))
 }
 
-/// Whether the StatefulSet controls the pod: by uid, or by name where a hand-written dump has no uids.
+/// Whether the StatefulSet controls the pod: by uid, or by name where a hand-written dump has no
+/// uids.
 fn is_controlled_by(pod: &Pod, workload: &Workload) -> bool {
-    let Some(owner) = pod.meta.controller() else { return false };
+    let Some(owner) = pod.meta.controller() else {
+        return false;
+    };
     let no_uids = owner.uid.is_empty() || workload.meta.uid.is_empty();
-    let same = if no_uids { owner.name == workload.meta.name } else { owner.uid == workload.meta.uid };
+    let same = if no_uids {
+        owner.name == workload.meta.name
+    } else {
+        owner.uid == workload.meta.uid
+    };
     owner.kind == "StatefulSet" && same
 }
 
 fn claim_stem(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {
     let (stem, ordinal) = claim.meta.name.rsplit_once('-')?;
-    Some(((claim.meta.namespace.as_str(), stem), (parse_ordinal(ordinal)?, claim)))
+    Some((
+        (claim.meta.namespace.as_str(), stem),
+        (parse_ordinal(ordinal)?, claim),
+    ))
 }
 
-/// Endpoints by host name, without which a pod has no DNS name. A pod can be in several EndpointSlices, one per address
-/// family: a ready endpoint wins.
+/// Endpoints by host name, without which a pod has no DNS name. A pod can be in several
+/// EndpointSlices, one per address family: a ready endpoint wins.
 fn endpoints(snapshot: &Snapshot) -> HashMap<(&str, &str, &str), &Endpoint> {
     let mut found = HashMap::new();
     for endpoint in &snapshot.endpoints {
-        let Some(hostname) = endpoint.hostname.as_deref() else { continue };
-        let known = found.entry((endpoint.namespace.as_str(), endpoint.service.as_str(), hostname)).or_insert(endpoint);
+        let Some(hostname) = endpoint.hostname.as_deref() else {
+            continue;
+        };
+        let known = found
+            .entry((
+                endpoint.namespace.as_str(),
+                endpoint.service.as_str(),
+                hostname,
+            ))
+            .or_insert(endpoint);
         if endpoint.ready {
             *known = endpoint;
         }
@@ -375,8 +512,8 @@ fn endpoints(snapshot: &Snapshot) -> HashMap<(&str, &str, &str), &Endpoint> {
     found
 }
 
-/// Objects that select pods, by the first label of their selector: a namespace with 1,000 StatefulSets has 1,000 PDBs
-/// and Services, too many to compare with every pod.
+/// Objects that select pods, by the first label of their selector: a namespace with 1,000
+/// StatefulSets has 1,000 PDBs and Services, too many to compare with every pod.
 struct ByLabel<'a, T> {
     by_first: HashMap<(&'a str, &'a str, &'a str), Vec<&'a T>>,
     /// Objects whose selector has no labels, by namespace.
@@ -385,18 +522,37 @@ struct ByLabel<'a, T> {
 
 impl<'a, T> ByLabel<'a, T> {
     fn new(objects: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>, &'a T)>) -> Self {
-        let mut found = Self { by_first: HashMap::new(), others: HashMap::new() };
+        let mut found = Self {
+            by_first: HashMap::new(),
+            others: HashMap::new(),
+        };
         for (namespace, labels, object) in objects {
             match labels.first_key_value() {
-                Some((key, value)) => found.by_first.entry((namespace, key, value)).or_default().push(object),
+                Some((key, value)) => found
+                    .by_first
+                    .entry((namespace, key, value))
+                    .or_default()
+                    .push(object),
                 None => found.others.entry(namespace).or_default().push(object),
             }
         }
         found
     }
 
-    fn find(&self, namespace: &str, labels: &BTreeMap<String, String>, selects: impl Fn(&T) -> bool) -> Vec<&'a T> {
-        let by_label = labels.iter().filter_map(|(key, value)| self.by_first.get(&(namespace, key, value)));
-        by_label.chain(self.others.get(namespace)).flatten().copied().filter(|object| selects(object)).collect()
+    fn find(
+        &self,
+        namespace: &str,
+        labels: &BTreeMap<String, String>,
+        selects: impl Fn(&T) -> bool,
+    ) -> Vec<&'a T> {
+        let by_label = labels
+            .iter()
+            .filter_map(|(key, value)| self.by_first.get(&(namespace, key, value)));
+        by_label
+            .chain(self.others.get(namespace))
+            .flatten()
+            .copied()
+            .filter(|object| selects(object))
+            .collect()
     }
 }

@@ -16,14 +16,20 @@ pub(crate) struct ReplicationState<'a> {
 impl<'a> ReplicationState<'a> {
     pub(crate) fn new(database: &DatabaseContext<'_>, topology: &'a Topology) -> Self {
         let leadership = leadership(database, topology);
-        let is_primary_unqueried =
-            matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_unqueried(topology, unknown));
-        Self { leadership, is_primary_unqueried, diverged: find_diverged(topology) }
+        let is_primary_unqueried = matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_unqueried(topology, unknown));
+        Self {
+            leadership,
+            is_primary_unqueried,
+            diverged: find_diverged(topology),
+        }
     }
 
     /// How a member has diverged from the primary, if it has.
     pub(crate) fn divergence_of(&self, pod: &PodName) -> Option<Divergence<'a>> {
-        self.diverged.iter().find(|(member, _)| member.pod == *pod).map(|(_, how)| *how)
+        self.diverged
+            .iter()
+            .find(|(member, _)| member.pod == *pod)
+            .map(|(_, how)| *how)
     }
 }
 
@@ -59,40 +65,83 @@ fn leadership<'a>(database: &DatabaseContext<'_>, topology: &'a Topology) -> Lea
     if topology.upstream.is_some() {
         return Leadership::External;
     }
-    let any_role_known = topology.members.iter().any(|member| member.role.value().is_some());
+    let any_role_known = topology
+        .members
+        .iter()
+        .any(|member| member.role.value().is_some());
     if !any_role_known {
         return Leadership::Unknown;
     }
-    let running = |member: &&Member| database.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.pod.is_some());
-    let unresponsive: Vec<&Member> =
-        topology.members.iter().filter(|member| member.role.value().is_none()).filter(running).collect();
-    if unresponsive.is_empty() { Leadership::None } else { Leadership::NoneKnown(unresponsive) }
+    let running = |member: &&Member| {
+        database
+            .ordinal_of(&member.pod)
+            .is_some_and(|ordinal| ordinal.pod.is_some())
+    };
+    let unresponsive: Vec<&Member> = topology
+        .members
+        .iter()
+        .filter(|member| member.role.value().is_none())
+        .filter(running)
+        .collect();
+    if unresponsive.is_empty() {
+        Leadership::None
+    } else {
+        Leadership::NoneKnown(unresponsive)
+    }
 }
 
-/// Whether nothing indicates a failed primary: all members of unknown role could not be queried, and all others receive changes.
+/// Whether nothing indicates a failed primary: all members of unknown role could not be queried,
+/// and all others receive changes.
 fn is_primary_unqueried(topology: &Topology, unknown: &[&Member]) -> bool {
     unknown.iter().all(|member| member.obstacle.is_some())
-        && topology.members.iter().filter(|member| member.role.value().is_some()).all(is_receiving)
+        && topology
+            .members
+            .iter()
+            .filter(|member| member.role.value().is_some())
+            .all(is_receiving)
 }
 
 /// How a member differs from the primary.
 #[derive(Clone, Copy)]
 pub(crate) enum Divergence<'a> {
-    Cluster { own: &'a str, primary: &'a PodName, other: &'a str },
-    Timeline { own: u32, primary: &'a PodName, other: u32 },
+    Cluster {
+        own: &'a str,
+        primary: &'a PodName,
+        other: &'a str,
+    },
+    Timeline {
+        own: u32,
+        primary: &'a PodName,
+        other: u32,
+    },
 }
 
 impl Divergence<'_> {
     /// The predicate and the evidence, without a subject.
     pub(crate) fn wording(self) -> Wording {
         let (predicate, evidence) = match self {
-            Self::Cluster { own, primary, other } => (
+            Self::Cluster {
+                own,
+                primary,
+                other,
+            } => (
                 format!("has the data of a different cluster than {primary}"),
                 Some(format!("cluster ID {own}, not {other}")),
             ),
-            Self::Timeline { own, primary, other } => (format!("is on timeline {own}, {primary} is on {other}"), None),
+            Self::Timeline {
+                own,
+                primary,
+                other,
+            } => (
+                format!("is on timeline {own}, {primary} is on {other}"),
+                None,
+            ),
         };
-        Wording { subject: None, predicate, evidence }
+        Wording {
+            subject: None,
+            predicate,
+            evidence,
+        }
     }
 }
 
@@ -104,31 +153,57 @@ impl std::fmt::Display for Divergence<'_> {
 
 /// Finds members whose timeline or cluster ID differs from the primary's.
 pub(crate) fn find_diverged<'a>(topology: &'a Topology) -> Vec<(&'a Member, Divergence<'a>)> {
-    let Ok(leader) = topology.members.iter().filter(|member| is_leader(member)).exactly_one() else {
+    let Ok(leader) = topology
+        .members
+        .iter()
+        .filter(|member| is_leader(member))
+        .exactly_one()
+    else {
         return Vec::new();
     };
     let differs = |member: &'a Member| {
         if let Some((own, other)) = member.system_id.as_ref().zip(leader.system_id.as_ref())
             && own != other
         {
-            return Some(Divergence::Cluster { own, primary: &leader.pod, other });
+            return Some(Divergence::Cluster {
+                own,
+                primary: &leader.pod,
+                other,
+            });
         }
         let (own, other) = member.timeline.zip(leader.timeline)?;
         let has_diverged = own > other || (own < other && is_disconnected(member));
-        has_diverged.then_some(Divergence::Timeline { own, primary: &leader.pod, other })
+        has_diverged.then_some(Divergence::Timeline {
+            own,
+            primary: &leader.pod,
+            other,
+        })
     };
-    topology.members.iter().filter_map(|member| Some((member, differs(member)?))).collect()
+    topology
+        .members
+        .iter()
+        .filter_map(|member| Some((member, differs(member)?)))
+        .collect()
 }
 
 pub(crate) fn is_disconnected(member: &Member) -> bool {
-    member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&false))
+    member
+        .receiving
+        .as_ref()
+        .is_some_and(|receiving| receiving.value() == Some(&false))
 }
 
 pub(crate) fn is_receiving(member: &Member) -> bool {
-    member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
+    member
+        .receiving
+        .as_ref()
+        .is_some_and(|receiving| receiving.value() == Some(&true))
 }
 
 /// Whether a member is the primary, or the leader of a standby cluster.
 pub(crate) fn is_leader(member: &Member) -> bool {
-    matches!(member.role.value(), Some(Role::Primary | Role::StandbyLeader))
+    matches!(
+        member.role.value(),
+        Some(Role::Primary | Role::StandbyLeader)
+    )
 }

@@ -10,7 +10,10 @@ pub(crate) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
     let context = database.first();
     let (engine, mut recognised) = engines::recognise(context.workload, criteria.engine.as_deref());
     let pods: Vec<_> = database.pods().collect();
-    let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
+    let outputs: Vec<_> = pods
+        .iter()
+        .flat_map(|pod| context.index.outputs(pod))
+        .collect();
     let mut topology = engines::read(engine, context.workload, &pods, &outputs);
     if engines::needs_probes(context.workload, &recognised)
         && let Some(gap) = context.index.gap(Resource::Probes)
@@ -32,9 +35,16 @@ pub(crate) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
         recognised.title.clone_from(title);
     }
     if is_other_system(&recognised, &outputs) {
-        // The members stay unknown, and thereby unsafe: it may still be the engine, in an image without its client.
-        let by = format!("{}, but no client of {} in the container", recognised.by, recognised.title);
-        recognised = Recognised { by, ..engines::recognise(context.workload, Some(Engine::UNKNOWN.name)).1 };
+        // The members stay unknown, and thereby unsafe: it may still be the engine, in an image
+        // without its client.
+        let by = format!(
+            "{}, but no client of {} in the container",
+            recognised.by, recognised.title
+        );
+        recognised = Recognised {
+            by,
+            ..engines::recognise(context.workload, Some(Engine::UNKNOWN.name)).1
+        };
     }
     (recognised, topology)
 }
@@ -43,7 +53,9 @@ pub(crate) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
 fn is_other_system(recognised: &Recognised, outputs: &[&ProbeOutput]) -> bool {
     recognised.is_by_ports
         && !outputs.is_empty()
-        && outputs.iter().all(|output| matches!(output.obstacle, Some(Obstacle::NoProgram { .. })))
+        && outputs
+            .iter()
+            .all(|output| matches!(output.obstacle, Some(Obstacle::NoProgram { .. })))
 }
 
 fn explain_unknowns(member: &mut Member, why: &str) {

@@ -1,4 +1,5 @@
-//! What is the case in a database, without any advice: the input of the findings, of the planner and of `status`.
+//! What is the case in a database, without any advice: the input of the findings, of the planner
+//! and of `status`.
 
 pub(super) mod context;
 pub(super) mod copies;
@@ -26,8 +27,8 @@ pub use reach::{NodeIndex, Reach};
 use serde::Serialize;
 
 use crate::model::{
-    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised, Role, Sessions,
-    Subject, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
+    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised,
+    Role, Sessions, Subject, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
 };
 
 /// What the analysis has found out about one StatefulSet.
@@ -60,12 +61,14 @@ pub struct Head {
     pub name: WorkloadName,
     /// The uid.
     pub uid: Uid,
-    /// The database that it shares with other StatefulSets. Then roles, sessions and the verdict are those of the database.
+    /// The database that it shares with other StatefulSets. Then roles, sessions and the verdict
+    /// are those of the database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub database: Option<Database>,
     /// `spec.replicas`.
     pub replicas: u32,
-    /// Ready pods, without those that are being removed; `None` for a manifest, which has neither pods nor a status.
+    /// Ready pods, without those that are being removed; `None` for a manifest, which has neither
+    /// pods nor a status.
     pub ready: Option<u32>,
     /// The first ordinal.
     pub first_ordinal: u32,
@@ -128,14 +131,20 @@ impl Head {
 
     /// "2/3", or "?/3".
     pub fn readiness(&self) -> String {
-        format!("{}/{}", self.ready.map_or_else(|| "?".to_owned(), |ready| ready.to_string()), self.replicas)
+        format!(
+            "{}/{}",
+            self.ready
+                .map_or_else(|| "?".to_owned(), |ready| ready.to_string()),
+            self.replicas
+        )
     }
 
     /// The subject of findings about the database as a whole.
     pub fn database_subject(&self) -> Subject {
-        self.database
-            .as_ref()
-            .map_or_else(|| Subject::Set(self.name.clone()), |one| Subject::Database(one.name.clone()))
+        self.database.as_ref().map_or_else(
+            || Subject::Set(self.name.clone()),
+            |one| Subject::Database(one.name.clone()),
+        )
     }
 }
 
@@ -151,7 +160,10 @@ pub struct Assessment {
 impl Assessment {
     /// A statement, after the alarm if there is one.
     pub fn with_alarm(&self, statement: &str) -> String {
-        self.alarm.as_ref().map_or_else(|| statement.to_owned(), |alarm| format!("{alarm}; {statement}"))
+        self.alarm.as_ref().map_or_else(
+            || statement.to_owned(),
+            |alarm| format!("{alarm}; {statement}"),
+        )
     }
 }
 
@@ -223,7 +235,8 @@ pub struct Owner {
     pub volumes: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
-    /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can be overridden.
+    /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can
+    /// be overridden.
     pub is_gitops: bool,
 }
 
@@ -302,10 +315,14 @@ pub struct Row {
 }
 
 impl Row {
-    /// Whether its role, its lag and all facts for `safe` are known. Some engines measure the lag only in bytes or only in time.
+    /// Whether its role, its lag and all facts for `safe` are known. Some engines measure the lag
+    /// only in bytes or only in time.
     pub(crate) fn is_measured(&self) -> bool {
         self.role.value().is_some()
-            && self.lag.as_ref().is_none_or(|lag| lag.bytes.value().is_some() || lag.delay_ms.value().is_some())
+            && self
+                .lag
+                .as_ref()
+                .is_none_or(|lag| lag.bytes.value().is_some() || lag.delay_ms.value().is_some())
             && (self.state != PodState::Ready || !self.objections.iter().any(Objection::is_unknown))
     }
 }
@@ -351,7 +368,8 @@ pub struct RowClaim {
     pub size_bytes: Option<u64>,
     /// Used bytes.
     pub used_bytes: Known<u64>,
-    /// Size of the file system in bytes, without reserved blocks. Differs from the PVC's size for directories on a node's disk.
+    /// Size of the file system in bytes, without reserved blocks. Differs from the PVC's size for
+    /// directories on a node's disk.
     pub file_system_bytes: Option<u64>,
     /// Its StorageClass.
     pub class: Option<String>,

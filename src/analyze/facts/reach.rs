@@ -23,7 +23,11 @@ pub enum Reach<'a> {
 impl<'a> Reach<'a> {
     /// The node that the volume is pinned to, if only one can use it.
     pub fn node(self) -> Option<&'a str> {
-        if let Self::Node(name) = self { Some(name) } else { None }
+        if let Self::Node(name) = self {
+            Some(name)
+        } else {
+            None
+        }
     }
 }
 
@@ -39,7 +43,8 @@ pub(crate) enum NodeAccess<'a> {
     Cordoned(Vec<&'a Node>),
 }
 
-/// The nodes by their names and labels: comparing every node with every volume would be too slow with 1,000 nodes and 10,000 volumes.
+/// The nodes by their names and labels: comparing every node with every volume would be too slow
+/// with 1,000 nodes and 10,000 volumes.
 pub struct NodeIndex<'a> {
     all: &'a [Node],
     by_name: HashMap<&'a str, &'a Node>,
@@ -52,27 +57,62 @@ impl<'a> NodeIndex<'a> {
         let mut by_label: HashMap<_, HashMap<_, Vec<_>>> = HashMap::new();
         for node in all {
             for (key, value) in &node.meta.labels {
-                by_label.entry(key.as_str()).or_default().entry(value.as_str()).or_default().push(node);
+                by_label
+                    .entry(key.as_str())
+                    .or_default()
+                    .entry(value.as_str())
+                    .or_default()
+                    .push(node);
             }
         }
-        Self { all, by_name: all.iter().map(|node| (node.meta.name.as_str(), node)).collect(), by_label }
+        Self {
+            all,
+            by_name: all
+                .iter()
+                .map(|node| (node.meta.name.as_str(), node))
+                .collect(),
+            by_label,
+        }
     }
 
-    /// Each driver has its own label for a node (`openebs.io/nodename`, `topology.topolvm.io/node`), so the nodes decide.
+    /// Each driver has its own label for a node (`openebs.io/nodename`,
+    /// `topology.topolvm.io/node`), so the nodes decide.
     pub fn reach(&self, volume: &'a Volume) -> Reach<'a> {
-        let of_terms = || volume.node_terms.iter().map(|term| self.reach_of_term(term));
-        of_terms().all_equal_value().unwrap_or_else(|differing| differing.map_or(Reach::Anywhere, |_| Reach::SomeNodes))
+        let of_terms = || {
+            volume
+                .node_terms
+                .iter()
+                .map(|term| self.reach_of_term(term))
+        };
+        of_terms()
+            .all_equal_value()
+            .unwrap_or_else(|differing| differing.map_or(Reach::Anywhere, |_| Reach::SomeNodes))
     }
 
     fn reach_of_term(&self, term: &'a NodeTerm) -> Reach<'a> {
         let single = || {
-            let requirements = term.labels.iter().chain(&term.fields).filter(|one| one.operator == "In");
-            requirements.filter_map(|one| Some((one.key.as_str(), one.values.iter().exactly_one().ok()?.as_str())))
+            let requirements = term
+                .labels
+                .iter()
+                .chain(&term.fields)
+                .filter(|one| one.operator == "In");
+            requirements.filter_map(|one| {
+                Some((
+                    one.key.as_str(),
+                    one.values.iter().exactly_one().ok()?.as_str(),
+                ))
+            })
         };
         if let Some((_, name)) = single().find(|(key, value)| self.names_one_node(key, value)) {
-            return Reach::Node(self.matching(term).next().map_or(name, |node| &node.meta.name));
+            return Reach::Node(
+                self.matching(term)
+                    .next()
+                    .map_or(name, |node| &node.meta.name),
+            );
         }
-        single().find(|(key, _)| key.ends_with("/zone")).map_or(Reach::SomeNodes, |(_, zone)| Reach::Zone(zone))
+        single()
+            .find(|(key, _)| key.ends_with("/zone"))
+            .map_or(Reach::SomeNodes, |(_, zone)| Reach::Zone(zone))
     }
 
     /// Whether a label selects a single node, which may be gone.
@@ -82,9 +122,17 @@ impl<'a> NodeIndex<'a> {
             [_, _, ..] => false,
             _ if is_node_key(key) => true,
             // A zone with one node can get another one at any time.
-            _ if name.ends_with("zone") || name.ends_with("region") || name.ends_with("zone-id") => false,
+            _ if name.ends_with("zone")
+                || name.ends_with("region")
+                || name.ends_with("zone-id") =>
+            {
+                false
+            }
             [_] => true,
-            [] => self.all.iter().any(|node| node.meta.labels.get(key) == Some(&node.meta.name)),
+            [] => self
+                .all
+                .iter()
+                .any(|node| node.meta.labels.get(key) == Some(&node.meta.name)),
         }
     }
 
@@ -93,15 +141,28 @@ impl<'a> NodeIndex<'a> {
     }
 
     /// The nodes that a PV is pinned to; none for a PV without node affinity.
-    pub(crate) fn candidates<'s>(&'s self, volume: &'s Volume) -> impl Iterator<Item = &'a Node> + 's {
-        volume.node_terms.iter().flat_map(|term| self.matching(term))
+    pub(crate) fn candidates<'s>(
+        &'s self,
+        volume: &'s Volume,
+    ) -> impl Iterator<Item = &'a Node> + 's {
+        volume
+            .node_terms
+            .iter()
+            .flat_map(|term| self.matching(term))
     }
 
     pub(crate) fn access(&self, volume: &Volume) -> NodeAccess<'a> {
-        if volume.node_terms.is_empty() || self.candidates(volume).any(|node| node.is_ready() && !node.unschedulable) {
+        if volume.node_terms.is_empty()
+            || self
+                .candidates(volume)
+                .any(|node| node.is_ready() && !node.unschedulable)
+        {
             return NodeAccess::Available;
         }
-        let found = self.candidates(volume).unique_by(|node| &node.meta.name).sorted_by_key(|node| &node.meta.name);
+        let found = self
+            .candidates(volume)
+            .unique_by(|node| &node.meta.name)
+            .sorted_by_key(|node| &node.meta.name);
         let (ready, down): (Vec<&Node>, Vec<&Node>) = found.partition(|node| node.is_ready());
         match (ready.is_empty(), down.is_empty()) {
             (true, true) => NodeAccess::Gone,
@@ -111,17 +172,34 @@ impl<'a> NodeIndex<'a> {
     }
 
     fn with_label(&self, key: &str, value: &str) -> &[&'a Node] {
-        self.by_label.get(key).and_then(|values| values.get(value)).map_or(&[], Vec::as_slice)
+        self.by_label
+            .get(key)
+            .and_then(|values| values.get(value))
+            .map_or(&[], Vec::as_slice)
     }
 
     fn matching<'s>(&'s self, term: &'s NodeTerm) -> Box<dyn Iterator<Item = &'a Node> + 's> {
-        let by_name = term.fields.iter().find(|field| field.operator == "In" && field.key == "metadata.name");
+        let by_name = term
+            .fields
+            .iter()
+            .find(|field| field.operator == "In" && field.key == "metadata.name");
         let by_label = term.labels.iter().find(|label| label.operator == "In");
         let holds = move |node: &&Node| term.matches(node);
         match (by_name, by_label) {
-            (Some(field), _) => Box::new(field.values.iter().filter_map(|name| self.get(name)).filter(holds)),
+            (Some(field), _) => Box::new(
+                field
+                    .values
+                    .iter()
+                    .filter_map(|name| self.get(name))
+                    .filter(holds),
+            ),
             (None, Some(label)) => Box::new(
-                label.values.iter().flat_map(|value| self.with_label(&label.key, value)).copied().filter(holds),
+                label
+                    .values
+                    .iter()
+                    .flat_map(|value| self.with_label(&label.key, value))
+                    .copied()
+                    .filter(holds),
             ),
             (None, None) => Box::new(self.all.iter().filter(holds)),
         }
@@ -130,24 +208,38 @@ impl<'a> NodeIndex<'a> {
 
 /// Names the migration that blocks a node with a taint.
 pub(crate) fn blocking_run(node: &Node) -> Option<String> {
-    node.taints.iter().find_map(|taint| Some(format!("migrate run {}", taint.key.strip_prefix(RELOCATION_TAINT)?)))
+    node.taints.iter().find_map(|taint| {
+        Some(format!(
+            "migrate run {}",
+            taint.key.strip_prefix(RELOCATION_TAINT)?
+        ))
+    })
 }
 
 /// Whether the key of a label or field is one by which known drivers name a node.
 pub(crate) fn is_node_key(key: &str) -> bool {
-    matches!(key.rsplit('/').next(), Some("metadata.name" | "hostname" | "node" | "nodename" | "nodeid"))
+    matches!(
+        key.rsplit('/').next(),
+        Some("metadata.name" | "hostname" | "node" | "nodename" | "nodeid")
+    )
 }
 
 /// The node affinity in words: "node/node-1", or "nodes with zone In c".
 pub(crate) fn describe_affinity(volume: &Volume) -> String {
-    let requirements = volume.node_terms.iter().flat_map(|term| term.labels.iter().chain(&term.fields));
+    let requirements = volume
+        .node_terms
+        .iter()
+        .flat_map(|term| term.labels.iter().chain(&term.fields));
     let mut parts: Vec<String> = requirements
         .map(|requirement| {
             let values = requirement.values.join(" or ");
             if is_node_key(&requirement.key) {
                 format!("node/{values}")
             } else {
-                format!("nodes with {} {} {values}", requirement.key, requirement.operator)
+                format!(
+                    "nodes with {} {} {values}",
+                    requirement.key, requirement.operator
+                )
             }
         })
         .collect();

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::index::selects_labels;
 use crate::model::{
-    AddressList, Endpoint, Known, Meta, Pod, PodName, Resource, Service, Snapshot, WRITES_ANNOTATION, Workload,
+    AddressList, Endpoint, Known, Meta, Pod, PodName, Resource, Service, Snapshot,
+    WRITES_ANNOTATION, Workload,
 };
 
 /// The label by which a Service can select a single pod.
@@ -14,20 +15,32 @@ pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
 
 /// Words in the name of a Service that suggest writes.
-const WRITE_WORDS: [&str; 7] = ["rw", "primary", "master", "leader", "main", "write", "writer"];
+const WRITE_WORDS: [&str; 7] = [
+    "rw", "primary", "master", "leader", "main", "write", "writer",
+];
 
 /// Values of a role label that mean a replica.
-const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "standby", "slave"];
+const REPLICA_ROLES: [&str; 6] = [
+    "replica",
+    "replicas",
+    "read",
+    "secondary",
+    "standby",
+    "slave",
+];
 
 /// The Services that lead to one member as the primary.
 pub struct Route<'a> {
     /// Those that select it and no other member, whatever they are meant for.
     pub exclusive: Vec<&'a Service>,
-    /// Those that select it by its name, and can be pointed to another member. `kubectl apply` or an abandoned run may have left one at a replica.
+    /// Those that select it by its name, and can be pointed to another member. `kubectl apply` or
+    /// an abandoned run may have left one at a replica.
     pub repointable: Vec<&'a Service>,
-    /// Those that select it by a role label, or list its address. The label or the address can move to another member.
+    /// Those that select it by a role label, or list its address. The label or the address can move
+    /// to another member.
     pub movable: Vec<&'a Service>,
-    /// Those that select only it, by the labels of its template. Every new pod has them, whatever its role is.
+    /// Those that select only it, by the labels of its template. Every new pod has them, whatever
+    /// its role is.
     pub fixed: Vec<&'a Service>,
 }
 
@@ -48,32 +61,57 @@ impl<'a> Routes<'a> {
         is_sharded: bool,
     ) -> Self {
         if let Some(gap) = snapshot.gap(Resource::Services) {
-            return Self { gap: Some(&gap.why), ..Self::default() };
+            return Self {
+                gap: Some(&gap.why),
+                ..Self::default()
+            };
         }
         let pods = snapshot.pods_of(sets);
         let with_pod = |name: PodName| {
-            let set = *sets.iter().find(|set| set.ordinal_of(name.as_str()).is_some())?;
-            let pod = pods.iter().find(|pod| pod.meta.name == name.0).map(|pod| (*pod).clone());
+            let set = *sets
+                .iter()
+                .find(|set| set.ordinal_of(name.as_str()).is_some())?;
+            let pod = pods
+                .iter()
+                .find(|pod| pod.meta.name == name.0)
+                .map(|pod| (*pod).clone());
             Some((set, pod.unwrap_or_else(|| future_pod(set, &name))))
         };
         let members: Vec<_> = members.filter_map(with_pod).collect();
-        let is_near = |service: &&Service| sets.iter().any(|set| set.meta.namespace == service.meta.namespace);
+        let is_near = |service: &&Service| {
+            sets.iter()
+                .any(|set| set.meta.namespace == service.meta.namespace)
+        };
         let services = snapshot.services.iter().filter(is_near).collect();
-        let database = Database { snapshot, services, sets, members: &members, is_sharded };
+        let database = Database {
+            snapshot,
+            services,
+            sets,
+            members: &members,
+            is_sharded,
+        };
         Self {
-            by_member: members.iter().map(|(set, pod)| (pod.name(), database.route_to(set, pod))).collect(),
+            by_member: members
+                .iter()
+                .map(|(set, pod)| (pod.name(), database.route_to(set, pod)))
+                .collect(),
             gap: None,
         }
     }
 
     /// The Services for writes that select a member by its name.
     pub fn repointable(&self) -> impl Iterator<Item = &'a Service> {
-        self.by_member.values().flat_map(|route| route.repointable.iter().copied())
+        self.by_member
+            .values()
+            .flat_map(|route| route.repointable.iter().copied())
     }
 
     /// Unknown if the Services could not be read, and for a name that is no member.
     pub fn to(&self, member: &PodName) -> Known<&Route<'a>> {
-        self.by_member.get(member).map_or_else(|| Known::unknown(self.gap.unwrap_or("it is no member")), Known::Value)
+        self.by_member.get(member).map_or_else(
+            || Known::unknown(self.gap.unwrap_or("it is no member")),
+            Known::Value,
+        )
     }
 }
 
@@ -81,8 +119,16 @@ impl<'a> Routes<'a> {
 pub fn future_pod(set: &Workload, member: &PodName) -> Pod {
     let mut labels = set.template.labels.clone();
     labels.insert(POD_NAME_LABEL.to_owned(), member.0.clone());
-    let meta = Meta { name: member.0.clone(), namespace: set.meta.namespace.clone(), labels, ..Meta::default() };
-    Pod { meta, ..Pod::default() }
+    let meta = Meta {
+        name: member.0.clone(),
+        namespace: set.meta.namespace.clone(),
+        labels,
+        ..Meta::default()
+    };
+    Pod {
+        meta,
+        ..Pod::default()
+    }
 }
 
 struct Database<'a, 'm> {
@@ -96,13 +142,26 @@ struct Database<'a, 'm> {
 
 impl<'a> Database<'a, '_> {
     fn route_to(&self, set: &Workload, primary: &Pod) -> Route<'a> {
-        let Self { snapshot, sets, is_sharded, .. } = *self;
+        let Self {
+            snapshot,
+            sets,
+            is_sharded,
+            ..
+        } = *self;
         let services = || self.services.iter().copied();
-        let others = || self.members.iter().map(|(_, pod)| pod).filter(|pod| pod.meta.name != primary.meta.name);
+        let others = || {
+            self.members
+                .iter()
+                .map(|(_, pod)| pod)
+                .filter(|pod| pod.meta.name != primary.meta.name)
+        };
         let is_member = |pod: &&String| sets.iter().any(|set| set.ordinal_of(pod).is_some());
         let named = |service: &'a Service| service.selector.get(POD_NAME_LABEL).filter(is_member);
-        // Without a name that says so, a Service for one pod is meant for writes if no other member has one.
-        let is_the_only_one = services().filter_map(named).all(|pod| *pod == primary.meta.name);
+        // Without a name that says so, a Service for one pod is meant for writes if no other member
+        // has one.
+        let is_the_only_one = services()
+            .filter_map(named)
+            .all(|pod| *pod == primary.meta.name);
         let is_repointable = |service: &&'a Service| match named(service) {
             Some(pod) if *pod == primary.meta.name => is_for_writes(service) || is_the_only_one,
             Some(_) => is_for_writes(service) && !is_sharded,
@@ -110,10 +169,14 @@ impl<'a> Database<'a, '_> {
         };
         let is_fixed = |service: &Service| selects_labels(service, &set.template.labels);
         let is_movable = |service: &&Service| {
-            let mut labels = service.selector.iter().filter(|(key, _)| !is_in_selector(sets.iter().copied(), key));
+            let mut labels = service
+                .selector
+                .iter()
+                .filter(|(key, _)| !is_in_selector(sets.iter().copied(), key));
             let by_label = labels.any(|(key, value)| is_primary_label(key, value))
                 && selects_labels(service, &primary.meta.labels);
-            let by_address = || others().any(|to| address_list(snapshot, service, primary, to).is_some());
+            let by_address =
+                || others().any(|to| address_list(snapshot, service, primary, to).is_some());
             !is_fixed(service) && (by_label || service.selector.is_empty() && by_address())
         };
         let is_exclusive = |service: &&Service| {
@@ -131,7 +194,12 @@ impl<'a> Database<'a, '_> {
             let only_gives_names = route.can_follow() && gives_names(service, set);
             is_fixed(service) && !only_gives_names && !is_named_for_reads(service)
         };
-        route.fixed = route.exclusive.iter().copied().filter(is_for_writers).collect();
+        route.fixed = route
+            .exclusive
+            .iter()
+            .copied()
+            .filter(is_for_writers)
+            .collect();
         route
     }
 }
@@ -150,24 +218,39 @@ pub fn gives_names(service: &Service, set: &Workload) -> bool {
 
 /// Whether a StatefulSet selects its pods by a label, which therefore must not change.
 pub fn is_in_selector<'s>(sets: impl Iterator<Item = &'s Workload>, key: &str) -> bool {
-    sets.flat_map(|set| &set.selector.labels).any(|(one, _)| one == key)
+    sets.flat_map(|set| &set.selector.labels)
+        .any(|(one, _)| one == key)
 }
 
-/// The object in which a Service without selector lists the address of `from`. `None` if it also lists that of `to`: then it is not for the primary only.
-pub fn address_list(snapshot: &Snapshot, service: &Service, from: &Pod, to: &Pod) -> Option<AddressList> {
+/// The object in which a Service without selector lists the address of `from`. `None` if it also
+/// lists that of `to`: then it is not for the primary only.
+pub fn address_list(
+    snapshot: &Snapshot,
+    service: &Service,
+    from: &Pod,
+    to: &Pod,
+) -> Option<AddressList> {
     let (from, to) = (from.ip.as_ref()?, to.ip.as_ref()?);
-    let is_own = |one: &&Endpoint| one.namespace == service.meta.namespace && one.service == service.meta.name;
+    let is_own = |one: &&Endpoint| {
+        one.namespace == service.meta.namespace && one.service == service.meta.name
+    };
     let mut endpoints = snapshot.endpoints.iter().filter(is_own);
     if !service.selector.is_empty() || endpoints.clone().any(|one| one.addresses.contains(to)) {
         return None;
     }
-    endpoints.find(|one| one.addresses.contains(from))?.written.clone()
+    endpoints
+        .find(|one| one.addresses.contains(from))?
+        .written
+        .clone()
 }
 
-/// Whether a Service is meant for writes: it selects the primary's label, or it selects one pod and is named or annotated
-/// accordingly.
+/// Whether a Service is meant for writes: it selects the primary's label, or it selects one pod and
+/// is named or annotated accordingly.
 pub(crate) fn is_for_writes(service: &Service) -> bool {
-    let by_label = service.selector.iter().any(|(key, value)| is_primary_label(key, value));
+    let by_label = service
+        .selector
+        .iter()
+        .any(|(key, value)| is_primary_label(key, value));
     let named = has_word(service, &PRIMARY_ROLES) || has_word(service, &["rw"]);
     let annotated = service.meta.annotations.contains_key(WRITES_ANNOTATION);
     by_label || ((named || annotated) && service.selector.contains_key(POD_NAME_LABEL))
@@ -180,7 +263,8 @@ pub(crate) fn is_named_for_reads(service: &Service) -> bool {
 
 /// Whether a name has a word that stands for replicas.
 pub(crate) fn suggests_reads(name: &str) -> bool {
-    name.split(['-', '_']).any(|word| REPLICA_ROLES.contains(&word) || ["ro", "reader", "readonly"].contains(&word))
+    name.split(['-', '_'])
+        .any(|word| REPLICA_ROLES.contains(&word) || ["ro", "reader", "readonly"].contains(&word))
 }
 
 /// Whether the name of one Service suggests writes, and nothing about another one does.
@@ -189,7 +273,11 @@ pub(crate) fn is_rather_for_writes(service: &Service, other: &Service) -> bool {
 }
 
 fn has_word(service: &Service, words: &[&str]) -> bool {
-    service.meta.name.split('-').any(|word| words.contains(&word))
+    service
+        .meta
+        .name
+        .split('-')
+        .any(|word| words.contains(&word))
 }
 
 /// Whether a label marks the primary.

@@ -1,13 +1,16 @@
 //! Whether an ordinal is safe to stop now.
 //!
-//! All reasons against it are collected. Unknown facts count as unsafe, but are reported apart: [`Safe::Unknown`].
+//! All reasons against it are collected. Unknown facts count as unsafe, but are reported apart:
+//! [`Safe::Unknown`].
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::leadership::{Leadership, ReplicationState};
 use super::reach::{self, NodeAccess};
 use super::{PodState, Rollout, Safe, revisions, role_reset};
 use crate::model::ObjectionKind::{Permanent, Unknowable};
-use crate::model::{Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology};
+use crate::model::{
+    Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology,
+};
 use crate::{engine, engines, phrase};
 
 /// The inputs of the safety checks.
@@ -25,7 +28,8 @@ pub(crate) struct SafetyCheck<'s, 'a> {
 }
 
 impl SafetyCheck<'_, '_> {
-    /// Judges one ordinal while all others stay as they are: the answer of the column, and all reasons against replacing its pod.
+    /// Judges one ordinal while all others stay as they are: the answer of the column, and all
+    /// reasons against replacing its pod.
     pub(crate) fn judge(&self, ordinal: &OrdinalContext<'_>) -> (Safe, Vec<Objection>) {
         if let PodState::Unknown(why) = &ordinal.state {
             let unread = vec![Rule::NotRead.unknown(format!("pods are unknown ({why})"))];
@@ -34,7 +38,8 @@ impl SafetyCheck<'_, '_> {
         let mut found = Vec::new();
         self.check_primary(ordinal, &mut found);
         if let Some(down) = check_down(ordinal) {
-            // The column needs no more reasons for a member that is down, but a command that replaces its pod does.
+            // The column needs no more reasons for a member that is down, but a command that
+            // replaces its pod does.
             let safe = Safe::No(found.iter().cloned().chain([down]).collect());
             self.check_unready(ordinal, &mut found);
             return (safe, found);
@@ -58,9 +63,10 @@ impl SafetyCheck<'_, '_> {
     /// The member of a pod that is not ready counts for the cluster if it responds.
     fn check_unready(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if role_reset::may_return_as_primary(self.database, self.context, self.topology, ordinal) {
-            found.push(
-                Rule::FormerPrimary.objection(Unknowable, "it may be the former primary, and start as a second one"),
-            );
+            found.push(Rule::FormerPrimary.objection(
+                Unknowable,
+                "it may be the former primary, and start as a second one",
+            ));
         }
         if ordinal.pod.is_none() {
             return;
@@ -77,44 +83,81 @@ impl SafetyCheck<'_, '_> {
             objection.rule,
             Rule::LastCopy | Rule::LastReplica | Rule::Quorum | Rule::InSync | Rule::SyncStandby
         );
-        let lasting = if objection.is_unknown() { Unknowable } else { Permanent };
-        if is_shortage && self.database.replicas() < 3 { Objection { kind: lasting, ..objection } } else { objection }
+        let lasting = if objection.is_unknown() {
+            Unknowable
+        } else {
+            Permanent
+        };
+        if is_shortage && self.database.replicas() < 3 {
+            Objection {
+                kind: lasting,
+                ..objection
+            }
+        } else {
+            objection
+        }
     }
 
     /// Whether a new pod would start, with the role and the data of this one.
     fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         self.check_deletion(ordinal, found);
         self.check_restartable(ordinal, found);
-        if self.context.workload.template.containers.iter().any(|container| container.forces_new_cluster) {
+        if self
+            .context
+            .workload
+            .template
+            .containers
+            .iter()
+            .any(|container| container.forces_new_cluster)
+        {
             found.push(Rule::RoleReset.objection(
                 Unknowable,
                 "its template has a new-cluster option: it may restart without the other members",
             ));
         }
         let checks = [role_reset::saved_as_primary, role_reset::risk];
-        if let Some(why) =
-            checks.iter().find_map(|check| check(self.database, self.context, self.engine, self.topology, ordinal))
-        {
+        if let Some(why) = checks.iter().find_map(|check| {
+            check(
+                self.database,
+                self.context,
+                self.engine,
+                self.topology,
+                ordinal,
+            )
+        }) {
             found.push(Rule::RoleReset.objection(Unknowable, why));
         }
         self.check_data(ordinal, found);
     }
 
     fn member(&self, ordinal: &OrdinalContext<'_>) -> Option<&Member> {
-        self.topology.member(&ordinal.name).filter(|_| ordinal.pod.is_some())
+        self.topology
+            .member(&ordinal.name)
+            .filter(|_| ordinal.pod.is_some())
     }
 
     /// A primary is never safe to stop: its data may be ahead of all others.
     fn check_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         match self.member(ordinal).and_then(|member| member.role.value()) {
-            Some(Role::Primary) if matches!(self.replication.leadership, Leadership::Several(_)) => {
-                found.push(Rule::TwoPrimaries.permanent("one of several primaries: its writes may exist nowhere else"));
+            Some(Role::Primary)
+                if matches!(self.replication.leadership, Leadership::Several(_)) =>
+            {
+                found.push(
+                    Rule::TwoPrimaries
+                        .permanent("one of several primaries: its writes may exist nowhere else"),
+                );
             }
             Some(Role::Primary) => {
-                found.push(Rule::Primary.permanent("primary: writes stop until another member is promoted"));
+                found.push(
+                    Rule::Primary
+                        .permanent("primary: writes stop until another member is promoted"),
+                );
             }
             Some(Role::StandbyLeader) => {
-                found.push(Rule::Primary.permanent("standby leader: the other members replicate through it"));
+                found.push(
+                    Rule::Primary
+                        .permanent("standby leader: the other members replicate through it"),
+                );
             }
             Some(Role::Peer | Role::Detached | Role::Replica) | None => {}
         }
@@ -122,16 +165,22 @@ impl SafetyCheck<'_, '_> {
 
     fn check_deletion(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if self.context.workload.meta.deleting.is_some() {
-            found.push(Rule::Deleting.permanent("the StatefulSet is being deleted: the pod is not recreated"));
+            found.push(
+                Rule::Deleting
+                    .permanent("the StatefulSet is being deleted: the pod is not recreated"),
+            );
         }
         for pvc in &ordinal.claims {
             if pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()) {
-                found.push(
-                    Rule::Claim.permanent(format!("pvc/{} is terminating: it is deleted with the pod", pvc.name)),
-                );
+                found.push(Rule::Claim.permanent(format!(
+                    "pvc/{} is terminating: it is deleted with the pod",
+                    pvc.name
+                )));
             } else if pvc.claim.is_some_and(|claim| claim.phase == "Lost") {
-                found
-                    .push(Rule::Claim.permanent(format!("pvc/{} is Lost: the pod could not mount it again", pvc.name)));
+                found.push(Rule::Claim.permanent(format!(
+                    "pvc/{} is Lost: the pod could not mount it again",
+                    pvc.name
+                )));
             }
         }
     }
@@ -139,8 +188,10 @@ impl SafetyCheck<'_, '_> {
     /// Whether the pod would start again: created, scheduled and ready.
     fn check_restartable(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if self.context.workload.pod_management == PodManagement::OrderedReady && ordinal.wanted {
-            let lower =
-                self.context.desired_ordinals().find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
+            let lower = self
+                .context
+                .desired_ordinals()
+                .find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
             if let Some(lower) = lower {
                 found.push(Rule::LowerOrdinals.transient(format!(
                     "{} is not ready: with OrderedReady, {} is not recreated until it is",
@@ -150,7 +201,8 @@ impl SafetyCheck<'_, '_> {
         }
         for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume) {
             let mut nodes = self.context.index.nodes.candidates(volume).peekable();
-            let is_blocked = nodes.peek().is_some() && nodes.all(|node| reach::blocking_run(node).is_some());
+            let is_blocked =
+                nodes.peek().is_some() && nodes.all(|node| reach::blocking_run(node).is_some());
             let why = match self.context.index.node_access(volume) {
                 NodeAccess::Available if is_blocked => "is tainted by a migration or a failover",
                 NodeAccess::Available => continue,
@@ -158,33 +210,44 @@ impl SafetyCheck<'_, '_> {
                 NodeAccess::NotReady(_) => "is NotReady",
                 NodeAccess::Cordoned(_) => "is cordoned",
             };
-            found.push(
-                Rule::Node
-                    .permanent(format!("the node that its volume is pinned to {why}: the pod could not start again")),
-            );
+            found.push(Rule::Node.permanent(format!(
+                "the node that its volume is pinned to {why}: the pod could not start again"
+            )));
         }
         if let Rollout::Stuck { pod, .. } = self.rollout {
-            let broken = self.context.ordinal_of(pod).is_some_and(|entry| revisions::is_updated(self.context, entry));
+            let broken = self
+                .context
+                .ordinal_of(pod)
+                .is_some_and(|entry| revisions::is_updated(self.context, entry));
             if broken && !revisions::is_updated(self.context, ordinal) {
-                found.push(
-                    Rule::Rollout.transient(format!("it would restart with the new revision, which fails on {pod}")),
-                );
+                found.push(Rule::Rollout.transient(format!(
+                    "it would restart with the new revision, which fails on {pod}"
+                )));
             }
         }
     }
 
     fn check_data(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if ordinal.pod.is_some() && self.data_without_pvc {
-            found.push(Rule::Ephemeral.permanent("its data is not on a PVC and is deleted with the pod"));
+            found.push(
+                Rule::Ephemeral.permanent("its data is not on a PVC and is deleted with the pod"),
+            );
         }
         if self.topology.has_unrelated_members(self.context.workload) {
             found.push(Rule::Clusters.permanent("the members report different cluster IDs"));
         }
-        if let Some(behind) = self.topology.findings.iter().find(|finding| finding.code == Code::PrimaryBehind) {
+        if let Some(behind) = self
+            .topology
+            .findings
+            .iter()
+            .find(|finding| finding.code == Code::PrimaryBehind)
+        {
             found.push(Rule::History.permanent(behind.wording().summary()));
         }
         if let Some(how) = self.replication.divergence_of(&ordinal.name) {
-            found.push(Rule::History.permanent(format!("it {how}: it may have unreplicated transactions")));
+            found.push(
+                Rule::History.permanent(format!("it {how}: it may have unreplicated transactions")),
+            );
         }
     }
 
@@ -206,7 +269,11 @@ impl SafetyCheck<'_, '_> {
                 for one in engine::blockers(self.topology, &ordinal.name) {
                     // Without a replica, the primary still serves all data.
                     let is_last_replica = one.rule == Rule::LastCopy && *role == Role::Replica;
-                    found.push(self.shortage(if is_last_replica { one.under(Rule::LastReplica) } else { one }));
+                    found.push(self.shortage(if is_last_replica {
+                        one.under(Rule::LastReplica)
+                    } else {
+                        one
+                    }));
                 }
             }
             Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, found),
@@ -216,62 +283,98 @@ impl SafetyCheck<'_, '_> {
 
     /// A terminating member still responds, so the engine counts it as a copy and a voter.
     fn check_terminating_peers(&self, role: Role, found: &mut Vec<Objection>) {
-        let has_quorum = role == Role::Peer || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        let has_quorum = role == Role::Peer
+            || self
+                .topology
+                .parts
+                .iter()
+                .any(|part| part.needs == Needs::Quorum);
         let is_counted = |other: &&OrdinalContext<'_>| {
             let role = self.member(other).and_then(|member| member.role.value());
             other.state == PodState::Terminating && role.is_some_and(|role| *role != Role::Detached)
         };
-        if let Some(other) = self.database.ordinals().find(is_counted).filter(|_| has_quorum && role != Role::Detached)
+        if let Some(other) = self
+            .database
+            .ordinals()
+            .find(is_counted)
+            .filter(|_| has_quorum && role != Role::Detached)
         {
             found.push(Rule::MemberDown.transient(format!("{} is terminating", other.name)));
         }
     }
 
-    /// Whether a primary is available. If not, adds an objection: this member may have to be promoted.
-    fn has_available_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) -> bool {
+    /// Whether a primary is available. If not, adds an objection: this member may have to be
+    /// promoted.
+    fn has_available_primary(
+        &self,
+        ordinal: &OrdinalContext<'_>,
+        found: &mut Vec<Objection>,
+    ) -> bool {
         match &self.replication.leadership {
             Leadership::Several(_) => {
-                found.push(Rule::TwoPrimaries.transient("several primaries: each copy may be needed"));
+                found.push(
+                    Rule::TwoPrimaries.transient("several primaries: each copy may be needed"),
+                );
             }
             Leadership::None => {
-                found.push(Rule::NoPrimary.transient("there is no primary: this may be the newest copy"));
+                found.push(
+                    Rule::NoPrimary.transient("there is no primary: this may be the newest copy"),
+                );
             }
-            Leadership::NoneKnown(unknown) if unknown.iter().any(|member| self.is_ready(member)) => {
+            Leadership::NoneKnown(unknown)
+                if unknown.iter().any(|member| self.is_ready(member)) =>
+            {
                 found.push(Rule::NoPrimary.unknown("it is unknown which member is the primary"));
                 return true;
             }
             Leadership::NoneKnown(_) => {
-                found.push(Rule::NoPrimary.transient("there is no known primary: this may be the newest copy"));
+                found.push(
+                    Rule::NoPrimary
+                        .transient("there is no known primary: this may be the newest copy"),
+                );
             }
             Leadership::One(leader) if !self.is_ready(leader) => {
                 // A member that is not ready may be so for the same reason as its primary.
-                let rule = if ordinal.is_ready() { Rule::NoPrimary } else { Rule::PrimaryUnready };
-                found.push(
-                    rule.transient(format!("primary {} is not ready: this member may have to be promoted", leader.pod)),
-                );
+                let rule = if ordinal.is_ready() {
+                    Rule::NoPrimary
+                } else {
+                    Rule::PrimaryUnready
+                };
+                found.push(rule.transient(format!(
+                    "primary {} is not ready: this member may have to be promoted",
+                    leader.pod
+                )));
             }
-            Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => return true,
+            Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {
+                return true;
+            }
         }
         false
     }
 
     fn count_other_ready(&self, ordinal: &OrdinalContext<'_>) -> usize {
-        self.database.ordinals().filter(|other| other.wanted && other.name != ordinal.name && other.is_ready()).count()
+        self.database
+            .ordinals()
+            .filter(|other| other.wanted && other.name != ordinal.name && other.is_ready())
+            .count()
     }
 
-    /// Without roles, a quorum of ready pods is required, but does not prove that the member is safe to stop.
-    fn check_ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, found: &mut Vec<Objection>) {
+    /// Without roles, a quorum of ready pods is required, but does not prove that the member is
+    /// safe to stop.
+    fn check_ready_quorum(
+        &self,
+        ordinal: &OrdinalContext<'_>,
+        why: &str,
+        found: &mut Vec<Objection>,
+    ) {
         let remaining = self.count_other_ready(ordinal);
         let desired = self.database.replicas();
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
         } else if remaining * 2 <= desired && !self.context.lacks_pods() {
-            found.push(
-                self.shortage(
-                    Rule::Quorum
-                        .transient(format!("only {remaining} of {desired} members would remain ready: no majority")),
-                ),
-            );
+            found.push(self.shortage(Rule::Quorum.transient(format!(
+                "only {remaining} of {desired} members would remain ready: no majority"
+            ))));
         }
         let measured = format!("cluster role unknown ({why})");
         found.push(if engines::is_generic(self.engine) {
@@ -285,14 +388,18 @@ impl SafetyCheck<'_, '_> {
     }
 
     fn is_ready(&self, member: &Member) -> bool {
-        self.database.ordinal_of(&member.pod).is_some_and(OrdinalContext::is_ready)
+        self.database
+            .ordinal_of(&member.pod)
+            .is_some_and(OrdinalContext::is_ready)
     }
 }
 
 fn check_down(ordinal: &OrdinalContext<'_>) -> Option<Objection> {
     let why = match &ordinal.state {
         PodState::Ready | PodState::Unknown(_) => return None,
-        PodState::Missing if ordinal.foreign.is_some() => "the pod of that name has another controller".to_owned(),
+        PodState::Missing if ordinal.foreign.is_some() => {
+            "the pod of that name has another controller".to_owned()
+        }
         PodState::Missing => "the pod does not exist".to_owned(),
         PodState::Terminating => "it is already terminating".to_owned(),
         // The same text as for READY, so that both share one note.
@@ -302,7 +409,10 @@ fn check_down(ordinal: &OrdinalContext<'_>) -> Option<Objection> {
 }
 
 /// Why a pod cannot be evicted: `Ok(None)` if it can, `Err` with the reason if this is unknown.
-fn eviction_blocker(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Result<Option<String>, String> {
+fn eviction_blocker(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+) -> Result<Option<String>, String> {
     if let Some(gap) = context.index.gap(Resource::Pdbs) {
         return Err(format!("PDBs are unknown ({})", gap.why));
     }
@@ -316,7 +426,10 @@ fn eviction_blocker(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> R
         ))),
         several => {
             let names: Vec<String> = several.iter().map(|pdb| pdb.meta.name.clone()).collect();
-            Ok(Some(format!("PDBs {} overlap: the pod cannot be evicted", phrase::list(&names))))
+            Ok(Some(format!(
+                "PDBs {} overlap: the pod cannot be evicted",
+                phrase::list(&names)
+            )))
         }
     }
 }

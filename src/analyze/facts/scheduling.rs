@@ -1,4 +1,5 @@
-//! Approximates the scheduler: why a node cannot run a pod of a StatefulSet, apart from its volumes and the requests of other pods.
+//! Approximates the scheduler: why a node cannot run a pod of a StatefulSet, apart from its volumes
+//! and the requests of other pods.
 
 use std::fmt;
 
@@ -30,9 +31,14 @@ impl fmt::Display for Conflict<'_> {
             Self::Taint(taint) => write!(f, "taint {} ({})", taint.key, taint.effect),
             Self::NotSelected => f.write_str("does not match the pod's node selector or affinity"),
             Self::AntiAffinity { pod, topology } => {
-                write!(f, "{pod} runs there, which violates the pod's anti-affinity ({topology})")
+                write!(
+                    f,
+                    "{pod} runs there, which violates the pod's anti-affinity ({topology})"
+                )
             }
-            Self::TooSmall(resource) => write!(f, "less allocatable {resource} than the pod requests"),
+            Self::TooSmall(resource) => {
+                write!(f, "less allocatable {resource} than the pod requests")
+            }
         }
     }
 }
@@ -50,12 +56,20 @@ pub fn conflicts<'a>(
     found.extend(node.unschedulable.then_some(Conflict::Cordoned));
     found.extend(node.meta.deleting.map(|_| Conflict::Deleting));
     // Kubernetes adds these taints to nodes that are NotReady or cordoned.
-    let is_implied = |key: &str| key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready());
-    found.extend(node.taints.iter().filter(|one| !rules.tolerates(one) && !is_implied(&one.key)).map(Conflict::Taint));
+    let is_implied = |key: &str| {
+        key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready())
+    };
+    found.extend(
+        node.taints
+            .iter()
+            .filter(|one| !rules.tolerates(one) && !is_implied(&one.key))
+            .map(Conflict::Taint),
+    );
     found.extend((!rules.selects(node)).then_some(Conflict::NotSelected));
     found.extend(anti_affinity(snapshot, set, node, leaving));
-    let exceeds =
-        |of: fn(Amounts) -> Option<u64>| of(node.allocatable).is_some_and(|all| of(requests(set)) > Some(all));
+    let exceeds = |of: fn(Amounts) -> Option<u64>| {
+        of(node.allocatable).is_some_and(|all| of(requests(set)) > Some(all))
+    };
     found.extend(exceeds(|amounts| amounts.millicores).then_some(Conflict::TooSmall("CPU")));
     found.extend(exceeds(|amounts| amounts.memory_bytes).then_some(Conflict::TooSmall("memory")));
     found
@@ -64,9 +78,16 @@ pub fn conflicts<'a>(
 /// The requests of all containers of a pod together.
 pub fn requests(set: &Workload) -> Amounts {
     let sum = |of: fn(Amounts) -> Option<u64>| {
-        set.template.containers.iter().filter_map(|one| of(one.requests).or(of(one.limits))).reduce(u64::saturating_add)
+        set.template
+            .containers
+            .iter()
+            .filter_map(|one| of(one.requests).or(of(one.limits)))
+            .reduce(u64::saturating_add)
     };
-    Amounts { millicores: sum(|one| one.millicores), memory_bytes: sum(|one| one.memory_bytes) }
+    Amounts {
+        millicores: sum(|one| one.millicores),
+        memory_bytes: sum(|one| one.memory_bytes),
+    }
 }
 
 fn anti_affinity<'a>(
@@ -76,20 +97,29 @@ fn anti_affinity<'a>(
     leaving: &[&PodName],
 ) -> Option<Conflict<'a>> {
     let neighbours = in_namespace(&snapshot.pods, set.meta.namespace.as_str(), |pod| &pod.meta);
-    set.template.scheduling.anti_affinity.iter().find_map(|term| {
-        let value = node.meta.labels.get(&term.topology)?;
-        let in_same_domain = |name: &NodeName| {
-            snapshot
-                .nodes
+    set.template
+        .scheduling
+        .anti_affinity
+        .iter()
+        .find_map(|term| {
+            let value = node.meta.labels.get(&term.topology)?;
+            let in_same_domain = |name: &NodeName| {
+                snapshot.nodes.iter().any(|one| {
+                    one.meta.name == name.0 && one.meta.labels.get(&term.topology) == Some(value)
+                })
+            };
+            let is_other = |pod: &&Pod| {
+                term.from.matches(&pod.meta.labels)
+                    && !leaving.contains(&&pod.name())
+                    && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
+            };
+            let other = neighbours
                 .iter()
-                .any(|one| one.meta.name == name.0 && one.meta.labels.get(&term.topology) == Some(value))
-        };
-        let is_other = |pod: &&Pod| {
-            term.from.matches(&pod.meta.labels)
-                && !leaving.contains(&&pod.name())
-                && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
-        };
-        let other = neighbours.iter().filter(is_other).find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
-        Some(Conflict::AntiAffinity { pod: &other.meta.name, topology: &term.topology })
-    })
+                .filter(is_other)
+                .find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
+            Some(Conflict::AntiAffinity {
+                pod: &other.meta.name,
+                topology: &term.topology,
+            })
+        })
 }

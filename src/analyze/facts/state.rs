@@ -4,11 +4,12 @@ use super::PodState;
 use crate::model::{ContainerState, End, Node, Phase, Pod};
 use crate::phrase;
 
-/// No findings for pods younger than this: every start passes through states that would be errors later.
+/// No findings for pods younger than this: every start passes through states that would be errors
+/// later.
 pub(crate) const STARTUP_GRACE_SECONDS: i64 = 30;
 
-/// With this many restarts, the last within [`RECENT_RESTART_SECONDS`], a container is in a restart loop. Its state
-/// alone does not show it: between back-offs it is running.
+/// With this many restarts, the last within [`RECENT_RESTART_SECONDS`], a container is in a restart
+/// loop. Its state alone does not show it: between back-offs it is running.
 pub(crate) const RESTART_LOOP_THRESHOLD: u32 = 5;
 
 /// Twice the longest back-off of the kubelet.
@@ -29,9 +30,9 @@ pub(crate) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
     }
     match pod.phase.as_str() {
         "Succeeded" | "Failed" => PodState::Failed(termination_reason(pod)),
-        "Pending" => {
-            PodState::Pending(pending_reason(pod).unwrap_or_else(|| "containers are being created".to_owned()))
-        }
+        "Pending" => PodState::Pending(
+            pending_reason(pod).unwrap_or_else(|| "containers are being created".to_owned()),
+        ),
         _ => PodState::NotReady(not_ready_reason(pod, node)),
     }
 }
@@ -44,22 +45,33 @@ pub(crate) fn broken_reason(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
     if let Some(problem) = start_failure(pod) {
         return Some(problem);
     }
-    let age = pod.meta.created.map(|created| now.duration_since(created).as_secs());
+    let age = pod
+        .meta
+        .created
+        .map(|created| now.duration_since(created).as_secs());
     let since = pod.condition("Ready").and_then(|ready| ready.since);
-    let waited = since.map(|since| now.duration_since(since).as_secs()).or(age);
+    let waited = since
+        .map(|since| now.duration_since(since).as_secs())
+        .or(age);
     (waited? >= BROKEN_SECONDS).then(|| match of(pod, None) {
-        PodState::Pending(why) | PodState::NotReady(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
+        PodState::Pending(why)
+        | PodState::NotReady(why)
+        | PodState::Failed(why)
+        | PodState::Unknown(why) => why,
         PodState::Ready | PodState::Terminating | PodState::Missing => String::new(),
     })
 }
 
 /// Why the kubelet cannot start a container of a pod.
 pub(crate) fn start_failure(pod: &Pod) -> Option<String> {
-    pod.container_states.iter().filter(|container| cannot_start(container)).find_map(container_problem)
+    pod.container_states
+        .iter()
+        .filter(|container| cannot_start(container))
+        .find_map(container_problem)
 }
 
-/// Whether the kubelet cannot start a container for now. A container that failed only once may be waiting for another
-/// member.
+/// Whether the kubelet cannot start a container for now. A container that failed only once may be
+/// waiting for another member.
 fn cannot_start(container: &ContainerState) -> bool {
     match &container.now {
         Phase::Waiting { reason, .. } => reason != "CrashLoopBackOff" || container.restarts > 1,
@@ -70,13 +82,17 @@ fn cannot_start(container: &ContainerState) -> bool {
 /// The container that is in a restart loop, if any.
 pub(crate) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option<&ContainerState> {
     pod.container_states.iter().find(|container| {
-        let waits = matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
+        let waits =
+            matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
         let is_recent = last_end(container)
             .and_then(|end| end.at)
             .is_some_and(|at| now.duration_since(at).as_secs() <= RECENT_RESTART_SECONDS);
         // For most of a back-off, the kubelet may report only that the container has ended.
         let has_failed_again = matches!(&container.now, Phase::Ended(end) if end.exit_code != 0)
-            && container.last_end.as_ref().is_some_and(|end| end.exit_code != 0)
+            && container
+                .last_end
+                .as_ref()
+                .is_some_and(|end| end.exit_code != 0)
             && pod.meta.deleting.is_none();
         waits || is_recent && (has_failed_again || container.restarts >= RESTART_LOOP_THRESHOLD)
     })
@@ -85,20 +101,28 @@ pub(crate) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option
 pub(crate) fn last_end(container: &ContainerState) -> Option<&End> {
     match &container.now {
         Phase::Ended(end) => Some(end),
-        Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => container.last_end.as_ref(),
+        Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => {
+            container.last_end.as_ref()
+        }
     }
 }
 
 /// `exit code 137 (OOMKilled)`
 pub(crate) fn describe_exit(end: &End) -> String {
     let reported = !end.reason.is_empty() && end.reason != "Error" && end.reason != "Completed";
-    let reason = if reported { format!(" ({})", end.reason) } else { String::new() };
+    let reason = if reported {
+        format!(" ({})", end.reason)
+    } else {
+        String::new()
+    };
     format!("exit code {}{reason}", end.exit_code)
 }
 
 fn termination_reason(pod: &Pod) -> String {
-    let reported =
-        [&pod.reason, &pod.message].into_iter().filter(|text| !text.is_empty()).map(|text| phrase::clause(text));
+    let reported = [&pod.reason, &pod.message]
+        .into_iter()
+        .filter(|text| !text.is_empty())
+        .map(|text| phrase::clause(text));
     let reported: Vec<_> = reported.collect();
     if !reported.is_empty() {
         return reported.join(": ");
@@ -109,12 +133,23 @@ fn termination_reason(pod: &Pod) -> String {
 
 /// `None` if the kubelet is creating the containers.
 pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
-    let scheduled = pod.condition("PodScheduled").filter(|condition| condition.status == "False");
+    let scheduled = pod
+        .condition("PodScheduled")
+        .filter(|condition| condition.status == "False");
     if let Some(condition) = scheduled {
-        let text = if condition.message.is_empty() { &condition.reason } else { &condition.message };
-        // Cut the scheduler's remarks on preemption and on ResourceClaims ("claims", not PVCs): they add no reason.
+        let text = if condition.message.is_empty() {
+            &condition.reason
+        } else {
+            &condition.message
+        };
+        // Cut the scheduler's remarks on preemption and on ResourceClaims ("claims", not PVCs):
+        // they add no reason.
         let ends = [" no new claims to deallocate", " preemption:"];
-        let end = ends.iter().filter_map(|end| text.find(end)).min().unwrap_or(text.len());
+        let end = ends
+            .iter()
+            .filter_map(|end| text.find(end))
+            .min()
+            .unwrap_or(text.len());
         return Some(phrase::clause(&text[..end]));
     }
     if let Some(problem) = pod.container_states.iter().find_map(container_problem) {
@@ -124,8 +159,11 @@ pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
         return Some("waiting for the scheduler".to_owned());
     }
     let starting = |state: &&ContainerState| state.init && !matches!(state.now, Phase::Ended(_));
-    let running =
-        pod.container_states.iter().find(starting).filter(|state| matches!(state.now, Phase::Running { .. }))?;
+    let running = pod
+        .container_states
+        .iter()
+        .find(starting)
+        .filter(|state| matches!(state.now, Phase::Running { .. }))?;
     Some(format!("running init container {}", running.name))
 }
 
@@ -137,23 +175,46 @@ fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
     if let Some(problem) = pod.container_states.iter().find_map(container_problem) {
         return problem;
     }
-    if let Some(container) = pod.container_states.iter().find(|container| !container.ready && !container.init) {
-        let state =
-            if container.is_starting { "has not passed its startup probe" } else { "fails its readiness probe" };
+    if let Some(container) = pod
+        .container_states
+        .iter()
+        .find(|container| !container.ready && !container.init)
+    {
+        let state = if container.is_starting {
+            "has not passed its startup probe"
+        } else {
+            "fails its readiness probe"
+        };
         return format!("container {} {state}", container.name);
     }
-    let reported = pod.condition("Ready").map(|ready| phrase::clause(&ready.message)).filter(|text| !text.is_empty());
+    let reported = pod
+        .condition("Ready")
+        .map(|ready| phrase::clause(&ready.message))
+        .filter(|text| !text.is_empty());
     reported.unwrap_or_else(|| "the kubelet reports no reason".to_owned())
 }
 
-/// The first container with a problem, if that is a back-off after it has failed to pull its image: "container db".
+/// The first container with a problem, if that is a back-off after it has failed to pull its image:
+/// "container db".
 pub(crate) fn waiting_for_image(pod: &Pod) -> Option<String> {
-    let container = pod.container_states.iter().find(|container| container_problem(container).is_some())?;
-    matches!(&container.now, Phase::Waiting { reason, .. } if reason == "ImagePullBackOff").then(|| title(container))
+    let container = pod
+        .container_states
+        .iter()
+        .find(|container| container_problem(container).is_some())?;
+    matches!(&container.now, Phase::Waiting { reason, .. } if reason == "ImagePullBackOff")
+        .then(|| title(container))
 }
 
 fn title(container: &ContainerState) -> String {
-    format!("{} {}", if container.init { "init container" } else { "container" }, container.name)
+    format!(
+        "{} {}",
+        if container.init {
+            "init container"
+        } else {
+            "container"
+        },
+        container.name
+    )
 }
 
 /// Why a container is neither running nor starting.
@@ -161,16 +222,35 @@ fn container_problem(container: &ContainerState) -> Option<String> {
     let title = || title(container);
     match &container.now {
         Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff" => {
-            let end = container.last_end.as_ref().map(|end| format!(", {}", describe_exit(end))).unwrap_or_default();
+            let end = container
+                .last_end
+                .as_ref()
+                .map(|end| format!(", {}", describe_exit(end)))
+                .unwrap_or_default();
             Some(format!("{}: CrashLoopBackOff{end}", title()))
         }
-        Phase::Waiting { reason, .. } if matches!(reason.as_str(), "" | "ContainerCreating" | "PodInitializing") => {
+        Phase::Waiting { reason, .. }
+            if matches!(
+                reason.as_str(),
+                "" | "ContainerCreating" | "PodInitializing"
+            ) =>
+        {
             None
         }
-        Phase::Waiting { reason, message } if message.is_empty() => Some(format!("{}: {reason}", title())),
-        Phase::Waiting { reason, message } => Some(format!("{}: {reason}: {}", title(), phrase::clause(message))),
+        Phase::Waiting { reason, message } if message.is_empty() => {
+            Some(format!("{}: {reason}", title()))
+        }
+        Phase::Waiting { reason, message } => Some(format!(
+            "{}: {reason}: {}",
+            title(),
+            phrase::clause(message)
+        )),
         Phase::Ended(end) if container.init && end.exit_code == 0 => None,
-        Phase::Ended(end) => Some(format!("{} terminated with {}", title(), describe_exit(end))),
+        Phase::Ended(end) => Some(format!(
+            "{} terminated with {}",
+            title(),
+            describe_exit(end)
+        )),
         Phase::Running { .. } | Phase::Unknown => None,
     }
 }

@@ -20,14 +20,32 @@ pub(crate) fn describe(
 ) -> Assessment {
     let rows: &Vec<&Row> = &sets.iter().flat_map(|set| &set.rows).collect();
     if let Some(gap) = database.first().index.gap(Resource::Pods) {
-        return Assessment { alarm: None, safe_to_stop: format!("pods unknown ({})", gap.why) };
+        return Assessment {
+            alarm: None,
+            safe_to_stop: format!("pods unknown ({})", gap.why),
+        };
     }
     if rows.is_empty() {
-        let safe_to_stop = if database.replicas() == 0 { "scaled to 0" } else { NONE_SAFE }.to_owned();
-        return Assessment { alarm: None, safe_to_stop };
+        let safe_to_stop = if database.replicas() == 0 {
+            "scaled to 0"
+        } else {
+            NONE_SAFE
+        }
+        .to_owned();
+        return Assessment {
+            alarm: None,
+            safe_to_stop,
+        };
     }
-    if database.sets.iter().all(|set| set.workload.meta.deleting.is_some()) {
-        return Assessment { alarm: Some("being deleted".to_owned()), safe_to_stop: NONE_SAFE.to_owned() };
+    if database
+        .sets
+        .iter()
+        .all(|set| set.workload.meta.deleting.is_some())
+    {
+        return Assessment {
+            alarm: Some("being deleted".to_owned()),
+            safe_to_stop: NONE_SAFE.to_owned(),
+        };
     }
     let alarm = match &replication.leadership {
         Leadership::Several(primaries) if primaries.len() == 2 => Some("TWO PRIMARIES".to_owned()),
@@ -35,25 +53,47 @@ pub(crate) fn describe(
         Leadership::None => Some("NO PRIMARY".to_owned()),
         Leadership::NoneKnown(_) if replication.is_primary_unqueried => None,
         Leadership::NoneKnown(_) => Some("NO KNOWN PRIMARY".to_owned()),
-        _ if topology.findings.iter().any(|finding| finding.code == Code::NoPrimary) => Some("NO LEADER".to_owned()),
+        _ if topology
+            .findings
+            .iter()
+            .any(|finding| finding.code == Code::NoPrimary) =>
+        {
+            Some("NO LEADER".to_owned())
+        }
         _ if reports_blocked_writes(topology) => Some("WRITES BLOCKED".to_owned()),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => None,
     };
-    Assessment { alarm, safe_to_stop: safe_pods(rows) }
+    Assessment {
+        alarm,
+        safe_to_stop: safe_pods(rows),
+    }
 }
 
 /// Whether the primary lacks the replicas that it requires for a write.
 fn reports_blocked_writes(topology: &Topology) -> bool {
-    topology.sync.as_ref().is_some_and(|rule| rule.too_few().is_some())
-        || topology.findings.iter().any(|finding| finding.code == Code::MinReplicasUnmet)
+    topology
+        .sync
+        .as_ref()
+        .is_some_and(|rule| rule.too_few().is_some())
+        || topology
+            .findings
+            .iter()
+            .any(|finding| finding.code == Code::MinReplicasUnmet)
 }
 
 fn safe_pods(rows: &[&Row]) -> String {
-    let safe: Vec<String> = rows.iter().filter(|row| row.safe == Safe::Yes).map(|row| row.pod.to_string()).collect();
+    let safe: Vec<String> = rows
+        .iter()
+        .filter(|row| row.safe == Safe::Yes)
+        .map(|row| row.pod.to_string())
+        .collect();
     match safe.as_slice() {
         [] => why_none(rows),
         [one] => format!("safe to stop: {one}"),
-        several => format!("safe to stop: {}, one at a time", names::alternatives(several)),
+        several => format!(
+            "safe to stop: {}, one at a time",
+            names::alternatives(several)
+        ),
     }
 }
 

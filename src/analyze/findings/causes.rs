@@ -1,9 +1,13 @@
 //! Links each finding to the findings that explain it.
 //!
-//! Trouble spreads from a node to volumes, pods, members and the database, and back through probes: they fail, and restart members,
-//! because of the state of the database. A finding stays a cause unless all objects that it depends on have a finding of their own.
+//! Trouble spreads from a node to volumes, pods, members and the database, and back through probes:
+//! they fail, and restart members, because of the state of the database. A finding stays a cause
+//! unless all objects that it depends on have a finding of their own.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "a finding without a rule here is a cause")]
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a finding without a rule here is a cause"
+)]
 
 use std::collections::HashMap;
 
@@ -16,7 +20,8 @@ use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::{Facts, PodState};
 use crate::analyze::{is_for_writes, is_primary_label};
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Needs, Pod, PodManagement, Remedy, Severity, Subject, Topology, Variant,
+    Code, Command, Finding, FindingRef, Form, Needs, Pod, PodManagement, Remedy, Severity, Subject,
+    Topology, Variant,
 };
 
 /// Findings about a PVC or a PV that keep a pod from starting.
@@ -49,11 +54,21 @@ const POD: &[Code] = &[
 ];
 
 /// Findings about a running member that does not serve.
-const MEMBER: &[Code] = &[Code::SeparateCluster, Code::MemberNotServing, Code::PodWithoutMember, Code::ProbeFailed];
+const MEMBER: &[Code] = &[
+    Code::SeparateCluster,
+    Code::MemberNotServing,
+    Code::PodWithoutMember,
+    Code::ProbeFailed,
+];
 
 /// Findings about a replica that explain why it is behind.
-const REPLICATION: &[Code] =
-    &[Code::ServerIdShared, Code::ReplicationBroken, Code::TimelineDiverged, Code::SlotMissing, Code::ReplayPaused];
+const REPLICATION: &[Code] = &[
+    Code::ServerIdShared,
+    Code::ReplicationBroken,
+    Code::TimelineDiverged,
+    Code::SlotMissing,
+    Code::ReplayPaused,
+];
 
 /// Findings about members that run, but cannot reach each other.
 const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
@@ -72,41 +87,55 @@ const FENCED: &[Code] = &[
 ];
 
 /// Findings about a database whose members fail their readiness probes.
-const UNAVAILABLE: &[Code] = &[Code::AlarmRaised, Code::MemberNotServing, Code::SlotsUnserved];
+const UNAVAILABLE: &[Code] = &[
+    Code::AlarmRaised,
+    Code::MemberNotServing,
+    Code::SlotsUnserved,
+];
 
 /// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
 const MAX_DEPTH: usize = 8;
 
-/// Sets `caused_by` in the findings of all StatefulSets of a database. A cause gets the severity of its worst consequence.
+/// Sets `caused_by` in the findings of all StatefulSets of a database. A cause gets the severity of
+/// its worst consequence.
 pub(crate) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &mut [Facts]) {
     let all: Vec<&Finding> = sets.iter().flat_map(|set| &set.findings).collect();
     if all.iter().all(|finding| finding.severity == Severity::Note) {
         return;
     }
     let causes = Causes::new(database, topology, &all);
-    let roots: Vec<Vec<FindingRef>> =
-        all.iter().map(|finding| causes.roots(finding, MAX_DEPTH).unwrap_or_default()).collect();
+    let roots: Vec<Vec<FindingRef>> = all
+        .iter()
+        .map(|finding| causes.roots(finding, MAX_DEPTH).unwrap_or_default())
+        .collect();
     let is_outage = database.ordinals().all(is_down);
     let mut consequences: HashMap<FindingRef, Vec<Finding>> = HashMap::new();
     for (finding, roots) in all.iter().zip(&roots) {
         for root in roots {
-            consequences.entry(root.clone()).or_default().push((*finding).clone());
+            consequences
+                .entry(root.clone())
+                .or_default()
+                .push((*finding).clone());
         }
     }
     for (finding, roots) in sets.iter_mut().flat_map(|set| &mut set.findings).zip(roots) {
         finding.caused_by = roots;
-        let own = consequences.get(&finding.reference()).map_or(&[][..], Vec::as_slice);
+        let own = consequences
+            .get(&finding.reference())
+            .map_or(&[][..], Vec::as_slice);
         for consequence in own {
             inherit(finding, consequence);
         }
-        let is_symptom = |one: &Finding| one.severity == Severity::Warning && POD.contains(&one.code);
+        let is_symptom =
+            |one: &Finding| one.severity == Severity::Warning && POD.contains(&one.code);
         if is_outage && finding.is_cause() && (is_symptom(finding) || own.iter().any(is_symptom)) {
             finding.severity = Severity::Critical;
         }
     }
 }
 
-/// Gives a cause the severity of a consequence, and those of its commands that help while the cause remains.
+/// Gives a cause the severity of a consequence, and those of its commands that help while the cause
+/// remains.
 fn inherit(cause: &mut Finding, consequence: &Finding) {
     cause.severity = cause.severity.min(consequence.severity);
     if consequence.code == Code::PodWithoutMember
@@ -125,8 +154,13 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),
         _ => return,
     };
-    let is_new =
-        |option: &&Remedy| option.command.is_some() && cause.options.iter().all(|own| own.command != option.command);
+    let is_new = |option: &&Remedy| {
+        option.command.is_some()
+            && cause
+                .options
+                .iter()
+                .all(|own| own.command != option.command)
+    };
     let options: Vec<Remedy> = consequence.options.iter().filter(is_new).cloned().collect();
     cause.options.splice(position..position, options);
 }
@@ -145,11 +179,20 @@ struct Causes<'s, 'a> {
 impl<'s, 'a> Causes<'s, 'a> {
     fn new(database: &'s DatabaseContext<'a>, topology: &'s Topology, all: &[&'s Finding]) -> Self {
         let (mut troubles, mut by_code) = (HashMap::<_, Vec<_>>::new(), HashMap::new());
-        for finding in all.iter().copied().filter(|finding| finding.severity != Severity::Note) {
+        for finding in all
+            .iter()
+            .copied()
+            .filter(|finding| finding.severity != Severity::Note)
+        {
             troubles.entry(&finding.subject).or_default().push(finding);
             by_code.entry(finding.code).or_insert(finding);
         }
-        Self { database, topology, troubles, by_code }
+        Self {
+            database,
+            topology,
+            troubles,
+            by_code,
+        }
     }
 
     /// The causes at the beginning of all chains to a finding; `None` if a chain is a cycle.
@@ -157,14 +200,20 @@ impl<'s, 'a> Causes<'s, 'a> {
         let mut roots = Vec::new();
         for cause in self.direct(finding).unwrap_or_default() {
             let earlier = self.roots(cause, depth.checked_sub(1)?)?;
-            roots.extend(if earlier.is_empty() { vec![cause.reference()] } else { earlier });
+            roots.extend(if earlier.is_empty() {
+                vec![cause.reference()]
+            } else {
+                earlier
+            });
         }
         Some(roots.into_iter().unique().collect())
     }
 
     fn direct(&self, finding: &Finding) -> Explanation<'s> {
         let nearest = match self.database.ordinal_about(&finding.subject) {
-            Some((set, ordinal)) => self.of_gated_pod(finding).or_else(|| self.of_ordinal(finding, set, ordinal)),
+            Some((set, ordinal)) => self
+                .of_gated_pod(finding)
+                .or_else(|| self.of_ordinal(finding, set, ordinal)),
             None => self.of_database(finding),
         };
         nearest.or_else(|| self.of_connection(finding).map(|cause| vec![cause]))
@@ -179,7 +228,11 @@ impl<'s, 'a> Causes<'s, 'a> {
                 && is_stopped(other)
                 && network::hosts(&reported).any(|host| other.is_host(host))
         };
-        let mut named = self.database.ordinals().filter(is_named).filter_map(|other| self.trouble_of(other));
+        let mut named = self
+            .database
+            .ordinals()
+            .filter(is_named)
+            .filter_map(|other| self.trouble_of(other));
         named
             .find(|trouble| !network::is_symptom(trouble))
             .or_else(|| self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
@@ -187,7 +240,10 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     /// The state of the database because of which the probes of all members fail.
     fn unavailability(&self) -> Option<&'s Finding> {
-        self.about(&self.database.first().workload.database_subject(), UNAVAILABLE)
+        self.about(
+            &self.database.first().workload.database_subject(),
+            UNAVAILABLE,
+        )
     }
 
     fn of_database(&self, finding: &Finding) -> Explanation<'s> {
@@ -201,22 +257,29 @@ impl<'s, 'a> Causes<'s, 'a> {
                 .any(|word| word == ordinal.name.as_str())
         };
         match finding.code {
-            Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary, Code::PrimaryBehind])),
+            Code::TwoPrimaries => one(self.any(&[
+                Code::SeparateCluster,
+                Code::StalePrimary,
+                Code::PrimaryBehind,
+            ])),
             Code::NoPrimary | Code::MemberNotServing => {
                 let needs_names = |_: &&Finding| {
                     services::uses_missing_name(self.database.first(), self.topology)
                         && !self.database.ordinals().any(is_stopped)
                 };
-                let names = || self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]).filter(needs_names);
+                let names = || {
+                    self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing])
+                        .filter(needs_names)
+                };
                 one(self.any(NETWORK).or_else(scaled_away).or_else(names))
                     .or_else(|| self.of_no_primary())
                     .or_else(|| self.of_explained_members())
             }
             Code::WritesToReplica => one(self.any(&[Code::SeparateCluster, Code::PrimaryBehind])),
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
-            Code::MemberWithoutPod => {
-                self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)).or_else(|| one(scaled_away()))
-            }
+            Code::MemberWithoutPod => self
+                .of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal))
+                .or_else(|| one(scaled_away())),
             Code::DataUnserved
             | Code::SlotsUnserved
             | Code::ShardsUnassigned
@@ -227,7 +290,9 @@ impl<'s, 'a> Causes<'s, 'a> {
             | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
             Code::PdbBlocks if finding.suspect.is_some() => self.of_down_members(),
             // No member is safe to restart meanwhile.
-            Code::OnDeletePending => one(self.any(&[Code::UnderReplicated, Code::ShardsUnassigned])),
+            Code::OnDeletePending => {
+                one(self.any(&[Code::UnderReplicated, Code::ShardsUnassigned]))
+            }
             Code::AutoscalerPresent | Code::OwnedByOperator | Code::ClaimsOrphaned => {
                 one(self.any(&[Code::AutoscalerConflict, Code::ScaledAway]))
             }
@@ -237,20 +302,31 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     /// The gate pod of an interrupted migration keeps its member unscheduled.
     fn of_gated_pod(&self, finding: &Finding) -> Explanation<'s> {
-        let reason = finding.evidence.as_ref().filter(|_| finding.code == Code::PodPending)?;
+        let reason = finding
+            .evidence
+            .as_ref()
+            .filter(|_| finding.code == Code::PodPending)?;
         let run = self.any(&[Code::RunLeftover, Code::UnfinishedRun])?;
-        (reason.contains("existing pods anti-affinity") && run.variant == Some(Variant::Migration)).then(|| vec![run])
+        (reason.contains("existing pods anti-affinity") && run.variant == Some(Variant::Migration))
+            .then(|| vec![run])
     }
 
     /// Explains a finding about the pod, the PVC or the PV of an ordinal.
-    fn of_ordinal(&self, finding: &Finding, set: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Explanation<'s> {
+    fn of_ordinal(
+        &self,
+        finding: &Finding,
+        set: &SetContext<'a>,
+        ordinal: &OrdinalContext<'a>,
+    ) -> Explanation<'s> {
         let pod = |codes| self.about(&Subject::from(&ordinal.name), codes);
         let node = |codes| self.about(&set.node_of(ordinal)?.into(), codes);
         let node_down = || node(&[Code::NodeNotReady]);
         let suspect = || self.suspect(finding, ordinal);
         let is_unscheduled = ordinal.pod.is_none_or(|pod| pod.node.is_none());
-        // A failing readiness probe is a consequence of the member's state; every other state of a pod is its cause.
-        let is_running = ordinal.is_ready() || ordinal.fails_readiness_probe() && pod(&[Code::PodRestarting]).is_none();
+        // A failing readiness probe is a consequence of the member's state; every other state of a
+        // pod is its cause.
+        let is_running = ordinal.is_ready()
+            || ordinal.fails_readiness_probe() && pod(&[Code::PodRestarting]).is_none();
         let stopped = || node_down().or_else(|| pod(POD).filter(|_| !is_running));
         // An engine suggests stopping a pod only if that cannot start as a member.
         let removed = pod(&[Code::PodWithoutMember]).filter(|one| one.next.is_some());
@@ -258,17 +334,22 @@ impl<'s, 'a> Causes<'s, 'a> {
             code if ordinal.is_fenced() && FENCED.contains(&code) => pod(&[Code::MemberFenced]),
             Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
             Code::ClaimPending if finding.severity == Severity::Note => pod(POD),
-            Code::PodPending => node_down().or_else(|| self.storage(ordinal, STORAGE)).or_else(|| {
-                let blocked = || node(&[Code::NodeOutOfService, Code::NodePressure]);
-                self.storage(ordinal, SCHEDULING).or_else(blocked).filter(|_| is_unscheduled)
-            }),
+            Code::PodPending => node_down()
+                .or_else(|| self.storage(ordinal, STORAGE))
+                .or_else(|| {
+                    let blocked = || node(&[Code::NodeOutOfService, Code::NodePressure]);
+                    self.storage(ordinal, SCHEDULING)
+                        .or_else(blocked)
+                        .filter(|_| is_unscheduled)
+                }),
             Code::PodMissing if ordinals::failed_create_event(set, ordinal).is_some() => None,
             Code::PodMissing => {
                 let is_ordered = set.workload.pod_management == PodManagement::OrderedReady;
-                let lower = set
-                    .desired_ordinals()
-                    .find(|lower| is_ordered && lower.ordinal < ordinal.ordinal && !lower.is_ready());
-                self.storage(ordinal, &[Code::ClaimTerminating]).or_else(|| self.trouble_of(lower?))
+                let lower = set.desired_ordinals().find(|lower| {
+                    is_ordered && lower.ordinal < ordinal.ordinal && !lower.is_ready()
+                });
+                self.storage(ordinal, &[Code::ClaimTerminating])
+                    .or_else(|| self.trouble_of(lower?))
             }
             Code::PodNotReady if is_running => suspect()
                 .or_else(|| pod(MEMBER))
@@ -277,30 +358,51 @@ impl<'s, 'a> Causes<'s, 'a> {
                 .or_else(|| pod(&[Code::PersistenceFails]))
                 .or_else(|| self.any(&[Code::ScaledAway]))
                 .or_else(|| pod(&[Code::ReplicaDisconnected])),
-            Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
+            Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => {
+                node(&[Code::NodePressure])
+            }
             Code::PodRestarting => node_down().or(removed).or_else(suspect).or_else(|| {
-                let state = self.any(&[Code::AlarmRaised]).or_else(|| pod(REPLICATION)).or_else(|| {
-                    pod(&[Code::ReplicaDisconnected]).and(self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
-                });
+                let state = self
+                    .any(&[Code::AlarmRaised])
+                    .or_else(|| pod(REPLICATION))
+                    .or_else(|| {
+                        pod(&[Code::ReplicaDisconnected])
+                            .and(self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
+                    });
                 state.filter(|_| finding.variant == Some(Variant::KilledByProbe))
             }),
-            Code::NodeShared => {
-                self.any(&[Code::PodPending]).filter(|one| one.variant == Some(Variant::SharedVolumeNode))
-            }
-            Code::DataReplaced => self.any(&[Code::SeparateCluster, Code::TimelineDiverged, Code::PrimaryBehind]),
+            Code::NodeShared => self
+                .any(&[Code::PodPending])
+                .filter(|one| one.variant == Some(Variant::SharedVolumeNode)),
+            Code::DataReplaced => self.any(&[
+                Code::SeparateCluster,
+                Code::TimelineDiverged,
+                Code::PrimaryBehind,
+            ]),
             Code::PodNotReady => node_down().or_else(suspect),
             Code::VolumeFull => self
                 .about(&finding.subject, &[Code::ResizePending])
                 .or_else(|| pod(&[Code::ArchivingFails]))
-                .or_else(|| pod(&[Code::SlotInactive]).filter(|_| self.is_filled_by_slots(ordinal))),
+                .or_else(|| {
+                    pod(&[Code::SlotInactive]).filter(|_| self.is_filled_by_slots(ordinal))
+                }),
             Code::MemberNotServing if finding.suspect.is_some() => {
                 return self.of_each(|other| is_down(other) && !self.has_role(other));
             }
             Code::RolloutStuck => self.trouble_of(ordinal),
             // In a split cluster, the member list is that of one side.
-            Code::PodWithoutMember if self.any(SPLIT).is_some() => pod(SPLIT).or_else(|| self.any(SPLIT)),
-            Code::PodWithoutMember if removed.is_some() && pod(&[Code::PodRestarting]).is_some() => node_down(),
-            Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => stopped()
+            Code::PodWithoutMember if self.any(SPLIT).is_some() => {
+                pod(SPLIT).or_else(|| self.any(SPLIT))
+            }
+            Code::PodWithoutMember
+                if removed.is_some() && pod(&[Code::PodRestarting]).is_some() =>
+            {
+                node_down()
+            }
+            Code::ProbeFailed
+            | Code::PodWithoutMember
+            | Code::NameMissing
+            | Code::PersistenceFails => stopped()
                 .or_else(suspect)
                 .or_else(|| self.lost_data().filter(|_| finding.logged().is_empty()))
                 .or_else(|| pod(&[Code::SeparateCluster]))
@@ -311,7 +413,9 @@ impl<'s, 'a> Causes<'s, 'a> {
                             && self.has_lost_quorum()
                     })
                 }),
-            Code::MemberDown => stopped().or_else(|| self.any(NETWORK)).or_else(|| pod(MEMBER)),
+            Code::MemberDown => stopped()
+                .or_else(|| self.any(NETWORK))
+                .or_else(|| pod(MEMBER)),
             _ => return self.of_replication(finding, ordinal),
         };
         cause.map(|cause| vec![cause])
@@ -323,20 +427,31 @@ impl<'s, 'a> Causes<'s, 'a> {
             Code::ReplicaDisconnected | Code::LagHigh => self
                 .about(&(&ordinal.name).into(), REPLICATION)
                 // A full sync needs a snapshot on the disk of the primary.
-                .or_else(|| self.about(&(&self.topology.primaries().next()?.pod).into(), &[Code::PersistenceFails]))
+                .or_else(|| {
+                    self.about(
+                        &(&self.topology.primaries().next()?.pod).into(),
+                        &[Code::PersistenceFails],
+                    )
+                })
                 .or_else(|| self.any(&[Code::PrimaryBehind, Code::SeparateCluster]))
                 .or_else(|| self.any(NETWORK))
                 .or_else(|| self.source_trouble(ordinal))
-                .or_else(|| self.any(&[Code::ServiceMissing]).filter(|_| self.needs_names(ordinal)))
+                .or_else(|| {
+                    self.any(&[Code::ServiceMissing])
+                        .filter(|_| self.needs_names(ordinal))
+                })
                 .or_else(|| self.any(&[Code::NoPrimary])),
             Code::SemiSyncOff | Code::MinReplicasUnmet => {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
             // A switchover makes the old primary read-only.
-            Code::PrimaryReadOnly => {
-                self.any(&[Code::UnfinishedRun, Code::RunLeftover, Code::StalePrimary, Code::TwoPrimaries])
-            }
+            Code::PrimaryReadOnly => self.any(&[
+                Code::UnfinishedRun,
+                Code::RunLeftover,
+                Code::StalePrimary,
+                Code::TwoPrimaries,
+            ]),
             Code::ErrantTransactions => self.any(&[Code::PrimaryBehind]),
             // Reconnecting it could overwrite its data.
             Code::MemberNotServing => self.any(&[Code::PrimaryBehind, Code::SeparateCluster]),
@@ -350,24 +465,34 @@ impl<'s, 'a> Causes<'s, 'a> {
     /// The finding about an object with the earliest of these codes.
     fn about(&self, subject: &Subject, codes: &[Code]) -> Option<&'s Finding> {
         let troubles = self.troubles.get(subject)?;
-        codes.iter().find_map(|code| troubles.iter().copied().find(|finding| finding.code == *code))
+        codes.iter().find_map(|code| {
+            troubles
+                .iter()
+                .copied()
+                .find(|finding| finding.code == *code)
+        })
     }
 
     fn any(&self, codes: &[Code]) -> Option<&'s Finding> {
-        codes.iter().find_map(|code| self.by_code.get(code).copied())
+        codes
+            .iter()
+            .find_map(|code| self.by_code.get(code).copied())
     }
 
     fn storage(&self, ordinal: &OrdinalContext<'_>, codes: &[Code]) -> Option<&'s Finding> {
         ordinal.claims.iter().find_map(|pvc| {
             let of_volume = || self.about(&Subject::Volume(pvc.claim?.volume.clone()?), codes);
-            self.about(&Subject::from(&pvc.name), codes).or_else(of_volume)
+            self.about(&Subject::from(&pvc.name), codes)
+                .or_else(of_volume)
         })
     }
 
-    /// The finding that the evidence of another one points to. A volume without any free space needs no evidence.
+    /// The finding that the evidence of another one points to. A volume without any free space
+    /// needs no evidence.
     fn suspect(&self, finding: &Finding, ordinal: &OrdinalContext<'_>) -> Option<&'s Finding> {
         let mut usages = ordinal.claims.iter().filter_map(|pvc| pvc.usage);
-        let is_full = usages.any(|usage| usage.used_bytes >= usage.usable_bytes() - usage.usable_bytes() / 100);
+        let is_full = usages
+            .any(|usage| usage.used_bytes >= usage.usable_bytes() - usage.usable_bytes() / 100);
         match finding.suspect.or(is_full.then_some(Code::VolumeFull))? {
             Code::VolumeFull => self.storage(ordinal, &[Code::VolumeFull]),
             Code::ServiceMissing => self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]),
@@ -387,8 +512,14 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     /// The findings of all selected ordinals, if each has one.
     fn of_each(&self, is_selected: impl Fn(&OrdinalContext<'a>) -> bool) -> Explanation<'s> {
-        let selected = self.database.ordinals().filter(|ordinal| ordinal.wanted && is_selected(ordinal));
-        selected.map(|ordinal| self.trouble_of(ordinal)).collect::<Explanation<'s>>().filter(|found| !found.is_empty())
+        let selected = self
+            .database
+            .ordinals()
+            .filter(|ordinal| ordinal.wanted && is_selected(ordinal));
+        selected
+            .map(|ordinal| self.trouble_of(ordinal))
+            .collect::<Explanation<'s>>()
+            .filter(|found| !found.is_empty())
     }
 
     fn of_down_members(&self) -> Explanation<'s> {
@@ -400,10 +531,19 @@ impl<'s, 'a> Causes<'s, 'a> {
         if self.has_lost_quorum() {
             return self.of_each(is_stopped);
         }
-        // If all other members are replicas, the only one without a role was the primary. A system that elects its
-        // primary has a reason of its own for not replacing it.
-        let is_elected = self.topology.findings.iter().any(|finding| finding.code == Code::NoPrimary);
-        let is_only_unknown = self.database.ordinals().filter(|ordinal| !self.has_role(ordinal)).count() == 1
+        // If all other members are replicas, the only one without a role was the primary. A system
+        // that elects its primary has a reason of its own for not replacing it.
+        let is_elected = self
+            .topology
+            .findings
+            .iter()
+            .any(|finding| finding.code == Code::NoPrimary);
+        let is_only_unknown = self
+            .database
+            .ordinals()
+            .filter(|ordinal| !self.has_role(ordinal))
+            .count()
+            == 1
             && !self.topology.is_peer_cluster()
             && !is_elected;
         if is_only_unknown || self.topology.members.iter().any(is_receiving) {
@@ -412,39 +552,58 @@ impl<'s, 'a> Causes<'s, 'a> {
         let was_primary = |ordinal: &OrdinalContext<'_>| {
             let mut labels = ordinal.pod.iter().flat_map(|pod| &pod.meta.labels);
             let set = self.database.first();
-            let services = ordinal.pod.map(|pod| set.index.services_selecting(set.namespace(), &pod.meta.labels));
+            let services = ordinal.pod.map(|pod| {
+                set.index
+                    .services_selecting(set.namespace(), &pod.meta.labels)
+            });
             labels.any(|(key, value)| is_primary_label(key, value))
                 || services.into_iter().flatten().any(is_for_writes)
-                || self
-                    .topology
-                    .members
-                    .iter()
-                    .any(|member| member.source.as_ref().is_some_and(|host| ordinal.is_host(host)))
+                || self.topology.members.iter().any(|member| {
+                    member
+                        .source
+                        .as_ref()
+                        .is_some_and(|host| ordinal.is_host(host))
+                })
         };
         self.of_each(|ordinal| !self.has_role(ordinal) && was_primary(ordinal))
     }
 
     /// The findings of all members, if each has a cause of its own why it runs without serving.
     fn of_explained_members(&self) -> Explanation<'s> {
-        let is_explained = |one: &&Finding| matches!(one.form, Form::Cause { .. }) && !one.logged().is_empty();
-        self.of_each(|_| true).filter(|all| all.iter().all(is_explained))
+        let is_explained =
+            |one: &&Finding| matches!(one.form, Form::Cause { .. }) && !one.logged().is_empty();
+        self.of_each(|_| true)
+            .filter(|all| all.iter().all(is_explained))
     }
 
     /// The lack of a PVC, if it has made all members start empty.
     fn lost_data(&self) -> Option<&'s Finding> {
         let installed = self.database.first().workload.meta.created?;
-        let is_replaced =
-            |pod: &Pod| pod.meta.created.is_some_and(|created| created.duration_since(installed).as_hours() > 0);
-        let is_lost = self.topology.serving().next().is_none() && self.database.pods().all(is_replaced);
+        let is_replaced = |pod: &Pod| {
+            pod.meta
+                .created
+                .is_some_and(|created| created.duration_since(installed).as_hours() > 0)
+        };
+        let is_lost =
+            self.topology.serving().next().is_none() && self.database.pods().all(is_replaced);
         self.any(&[Code::DataWithoutClaim]).filter(|_| is_lost)
     }
 
     fn has_lost_quorum(&self) -> bool {
         let is_elected = self.topology.has_lost_majority
             || self.topology.is_peer_cluster()
-            || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+            || self
+                .topology
+                .parts
+                .iter()
+                .any(|part| part.needs == Needs::Quorum);
         is_elected
-            && 2 * self.database.ordinals().filter(|ordinal| is_stopped(ordinal)).count() >= self.database.replicas()
+            && 2 * self
+                .database
+                .ordinals()
+                .filter(|ordinal| is_stopped(ordinal))
+                .count()
+                >= self.database.replicas()
     }
 
     fn has_role(&self, ordinal: &OrdinalContext<'_>) -> bool {
@@ -454,33 +613,62 @@ impl<'s, 'a> Causes<'s, 'a> {
     /// The finding about the member from which an ordinal replicates.
     fn source_trouble(&self, ordinal: &OrdinalContext<'_>) -> Option<&'s Finding> {
         let host = self.topology.member(&ordinal.name)?.source.as_ref()?;
-        self.trouble_of(self.database.ordinals().find(|source| source.is_host(host) && is_down(source))?)
+        self.trouble_of(
+            self.database
+                .ordinals()
+                .find(|source| source.is_host(host) && is_down(source))?,
+        )
     }
 
     /// Whether a replica may reach its primary by the DNS name of a pod.
     fn needs_names(&self, ordinal: &OrdinalContext<'_>) -> bool {
-        let source = self.topology.member(&ordinal.name).and_then(|member| member.source.as_ref());
-        let is_pod_name =
-            |host: &String| self.database.ordinals().any(|one| host.starts_with(&format!("{}.", one.name)));
+        let source = self
+            .topology
+            .member(&ordinal.name)
+            .and_then(|member| member.source.as_ref());
+        let is_pod_name = |host: &String| {
+            self.database
+                .ordinals()
+                .any(|one| host.starts_with(&format!("{}.", one.name)))
+        };
         source.is_some_and(is_pod_name) || services::has_unreachable_primary(self.topology)
     }
 
     /// Whether the WAL of an inactive slot is at least a quarter of the data of an ordinal.
     fn is_filled_by_slots(&self, ordinal: &OrdinalContext<'_>) -> bool {
-        let used: u64 = ordinal.claims.iter().filter_map(|pvc| Some(pvc.usage?.used_bytes)).max().unwrap_or(u64::MAX);
-        self.topology
-            .slots
+        let used: u64 = ordinal
+            .claims
             .iter()
-            .any(|slot| slot.pod == ordinal.name && !slot.active && slot.retained_bytes >= Some(used / 4))
+            .filter_map(|pvc| Some(pvc.usage?.used_bytes))
+            .max()
+            .unwrap_or(u64::MAX);
+        self.topology.slots.iter().any(|slot| {
+            slot.pod == ordinal.name && !slot.active && slot.retained_bytes >= Some(used / 4)
+        })
     }
 
     fn of_inactive_slots(&self, ordinal: &OrdinalContext<'_>) -> Explanation<'s> {
-        let slots = self.topology.slots.iter().filter(|slot| slot.pod == ordinal.name && !slot.active);
-        let reader = |name: &str| self.database.ordinals().find(|other| other.name.as_str().replace('-', "_") == name);
-        let readers = slots
-            .map(|slot| slot.reader.as_ref().map_or_else(|| reader(&slot.name), |pod| self.database.ordinal_of(pod)));
-        let cut_off = |reader: &OrdinalContext<'_>| self.about(&(&reader.name).into(), &[Code::ReplicaDisconnected]);
-        readers.map(|reader| self.trouble_of(reader?).or_else(|| cut_off(reader?))).collect()
+        let slots = self
+            .topology
+            .slots
+            .iter()
+            .filter(|slot| slot.pod == ordinal.name && !slot.active);
+        let reader = |name: &str| {
+            self.database
+                .ordinals()
+                .find(|other| other.name.as_str().replace('-', "_") == name)
+        };
+        let readers = slots.map(|slot| {
+            slot.reader
+                .as_ref()
+                .map_or_else(|| reader(&slot.name), |pod| self.database.ordinal_of(pod))
+        });
+        let cut_off = |reader: &OrdinalContext<'_>| {
+            self.about(&(&reader.name).into(), &[Code::ReplicaDisconnected])
+        };
+        readers
+            .map(|reader| self.trouble_of(reader?).or_else(|| cut_off(reader?)))
+            .collect()
     }
 }
 

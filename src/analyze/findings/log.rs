@@ -18,7 +18,8 @@ const MAX_GAP: usize = 4;
 /// The severity is within so many bytes, after the time and the thread.
 const HEADER_BYTES: usize = 160;
 
-/// Words of a failure, for formats without a severity and for servers that log failures as information.
+/// Words of a failure, for formats without a severity and for servers that log failures as
+/// information.
 const FAILURES: &[&str] = &[
     "error",
     "exception",
@@ -56,8 +57,14 @@ const ENDINGS: &[&str] = &[
 ];
 
 /// The first message of a shutdown.
-const STOP_SIGNALS: &[&str] =
-    &["received signal", "got signal 15", "sigterm", "shutdown request", "received shutdown", "normal shutdown"];
+const STOP_SIGNALS: &[&str] = &[
+    "received signal",
+    "got signal 15",
+    "sigterm",
+    "shutdown request",
+    "received shutdown",
+    "normal shutdown",
+];
 
 /// The errors before these messages are over.
 const RECOVERED: &[&str] = &[
@@ -94,19 +101,21 @@ impl Level {
             "fatal" | "panic" | "critical" | "crit" | "emerg" | "ftl" | "f" => Self::Fatal,
             "error" | "err" | "erro" | "severe" | "e" => Self::Error,
             "warn" | "warning" | "wrn" | "w" => Self::Warning,
-            "info" | "information" | "inf" | "note" | "notice" | "system" | "log" | "debug" | "trace" | "i" => {
-                Self::Info
-            }
+            "info" | "information" | "inf" | "note" | "notice" | "system" | "log" | "debug"
+            | "trace" | "i" => Self::Info,
             _ => return None,
         })
     }
 
-    /// `ERROR`, `[Warning]`, `<error>`, `level=error`, `panic:`, the letters of glog and the signs of Redis.
+    /// `ERROR`, `[Warning]`, `<error>`, `level=error`, `panic:`, the letters of glog and the signs
+    /// of Redis.
     fn of_line(line: &str) -> Option<Self> {
         let words: Vec<&str> = line.split_whitespace().take(7).collect();
         match words[..] {
             [_, _, _, _, _, "*" | "-", ..] if words[0].contains(':') => return Some(Self::Info),
-            [first, ..] if first.len() > 4 && first.bytes().skip(1).all(|byte| byte.is_ascii_digit()) => {
+            [first, ..]
+                if first.len() > 4 && first.bytes().skip(1).all(|byte| byte.is_ascii_digit()) =>
+            {
                 return Self::of_word(first.get(..1)?);
             }
             ["panic:", ..] => return Some(Self::Fatal),
@@ -114,12 +123,15 @@ impl Level {
         }
         let mut before = ' ';
         let header = line.get(..HEADER_BYTES).unwrap_or(line);
-        header.split_inclusive(|letter: char| !letter.is_alphanumeric() && letter != '_').find_map(|piece| {
-            let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
-            let is_marked = "[<=".contains(before) || word.bytes().all(|byte| byte.is_ascii_uppercase());
-            before = piece.chars().next_back()?;
-            Self::of_word(word).filter(|_| is_marked)
-        })
+        header
+            .split_inclusive(|letter: char| !letter.is_alphanumeric() && letter != '_')
+            .find_map(|piece| {
+                let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+                let is_marked =
+                    "[<=".contains(before) || word.bytes().all(|byte| byte.is_ascii_uppercase());
+                before = piece.chars().next_back()?;
+                Self::of_word(word).filter(|_| is_marked)
+            })
     }
 }
 
@@ -136,7 +148,8 @@ pub(super) struct Message {
 
 impl Message {
     fn parse(line: &str) -> Self {
-        let (level, text) = of_json(line).unwrap_or_else(|| (Level::of_line(line), line.trim().to_owned()));
+        let (level, text) =
+            of_json(line).unwrap_or_else(|| (Level::of_line(line), line.trim().to_owned()));
         let lower = text.to_ascii_lowercase();
         let has = |words: &[&str]| words.iter().any(|word| lower.contains(word));
         let is_detail = level.is_none();
@@ -146,20 +159,37 @@ impl Message {
             Some(Level::Info) if has(FAILURES) => Level::Warning,
             level => level.unwrap_or(Level::Info),
         };
-        Self { level, text, lower, is_detail, focus: 0 }
+        Self {
+            level,
+            text,
+            lower,
+            is_detail,
+            focus: 0,
+        }
     }
 
     /// Whether it is an exception with a message. Java and Python print the original one last.
     fn is_exception(&self) -> bool {
         let text = self.text.strip_prefix("Caused by: ").unwrap_or(&self.text);
         let class = text.split_once(": ").map_or("", |(class, _)| class);
-        !class.contains(' ') && class != "Error" && (class.ends_with("Exception") || class.ends_with("Error"))
+        !class.contains(' ')
+            && class != "Error"
+            && (class.ends_with("Exception") || class.ends_with("Error"))
     }
 
     /// Whether it says more than that something has failed.
     fn is_specific(&self) -> bool {
-        let words = self.lower.split_whitespace().filter(|word| word.starts_with(char::is_alphabetic)).count();
-        words > if ENDINGS.iter().any(|word| self.lower.contains(word)) { 12 } else { 4 }
+        let words = self
+            .lower
+            .split_whitespace()
+            .filter(|word| word.starts_with(char::is_alphabetic))
+            .count();
+        words
+            > if ENDINGS.iter().any(|word| self.lower.contains(word)) {
+                12
+            } else {
+                4
+            }
     }
 
     /// Equal for the repetitions of a message.
@@ -178,30 +208,58 @@ fn of_json(line: &str) -> Option<(Option<Level>, String)> {
     let record: Value = serde_json::from_str(line).ok()?;
     let field = |names: &[&str]| names.iter().find_map(|name| record[name].as_str());
     let mut text = field(&["msg", "message", "@message"])?.trim().to_owned();
-    for detail in ["error", "err", "error.message", "attr"].iter().filter_map(|name| record.get(name)) {
-        text.extend([": ", &detail.as_str().map_or_else(|| detail.to_string().replace('"', ""), str::to_owned)]);
+    for detail in ["error", "err", "error.message", "attr"]
+        .iter()
+        .filter_map(|name| record.get(name))
+    {
+        text.extend([
+            ": ",
+            &detail
+                .as_str()
+                .map_or_else(|| detail.to_string().replace('"', ""), str::to_owned),
+        ]);
     }
-    Some((field(&["s", "level", "log.level", "@level", "severity", "error_severity"]).and_then(Level::of_word), text))
+    Some((
+        field(&[
+            "s",
+            "level",
+            "log.level",
+            "@level",
+            "severity",
+            "error_severity",
+        ])
+        .and_then(Level::of_word),
+        text,
+    ))
 }
 
-/// The messages of a log, the oldest first, without the frames of stack traces and the statements of clients.
+/// The messages of a log, the oldest first, without the frames of stack traces and the statements
+/// of clients.
 pub(super) struct Log(Vec<Message>);
 
 impl Log {
     pub(super) fn parse(text: &str) -> Self {
         let (mut lines, mut is_source) = (Vec::<String>::new(), false);
-        for line in text.lines().map(without_colours).filter(|line| line.contains(char::is_alphabetic)) {
+        for line in text
+            .lines()
+            .map(without_colours)
+            .filter(|line| line.contains(char::is_alphabetic))
+        {
             // Python prints the source below each frame.
             let is_frame = is_source && line.starts_with(' ')
                 || line.starts_with('\t')
-                || ["at ", "\"at ", "... ", "File \""].iter().any(|one| line.trim_start().starts_with(one));
+                || ["at ", "\"at ", "... ", "File \""]
+                    .iter()
+                    .any(|one| line.trim_start().starts_with(one));
             is_source = line.trim_start().starts_with("File \"");
             match lines.last_mut() {
                 _ if is_frame => {}
                 Some(_) if line.contains("STATEMENT:") && !line.contains("_REPLICATION") => {
                     lines.pop_if(|error| error.contains("ERROR:"));
                 }
-                Some(last) if line.contains("DETAIL:") => last.extend(line.find(" DETAIL:").map(|at| &line[at..])),
+                Some(last) if line.contains("DETAIL:") => {
+                    last.extend(line.find(" DETAIL:").map(|at| &line[at..]))
+                }
                 Some(last) if last.trim_end().ends_with(':') && Level::of_line(&line).is_none() => {
                     last.extend([" ", line.trim()]);
                 }
@@ -214,11 +272,17 @@ impl Log {
     /// The message that explains why the process has ended.
     pub(super) fn reason_of_exit(&self, engine: &str) -> Option<Message> {
         let warning = || self.end().iter().rfind(|one| one.level == Level::Warning);
-        self.known(engine).or_else(|| self.last_error().or_else(warning).or(self.0.last()).cloned())
+        self.known(engine).or_else(|| {
+            self.last_error()
+                .or_else(warning)
+                .or(self.0.last())
+                .cloned()
+        })
     }
 
-    /// The message that explains the state of a process which has kept running, or else its last one. An error that is neither recent nor
-    /// repeated is over, and those of a shutdown that the kubelet has requested mean nothing.
+    /// The message that explains the state of a process which has kept running, or else its last
+    /// one. An error that is neither recent nor repeated is over, and those of a shutdown that the
+    /// kubelet has requested mean nothing.
     pub(super) fn lasting_trouble(mut self, engine: &str, was_stopped: bool) -> Option<Message> {
         let is_stop = |one: &Message| STOP_SIGNALS.iter().any(|signal| one.lower.contains(signal));
         if let Some(stop) = self.0.iter().rposition(is_stop).filter(|_| was_stopped) {
@@ -226,32 +290,65 @@ impl Log {
         }
         let (counts, last) = (
             self.0.iter().counts_by(Message::shape),
-            self.0.iter().rfind(|one| !OF_CLIENTS.iter().any(|text| one.lower.contains(text))).cloned(),
+            self.0
+                .iter()
+                .rfind(|one| !OF_CLIENTS.iter().any(|text| one.lower.contains(text)))
+                .cloned(),
         );
-        let recovery = self.0.iter().rposition(|one| RECOVERED.iter().any(|text| one.lower.contains(text)));
+        let recovery = self
+            .0
+            .iter()
+            .rposition(|one| RECOVERED.iter().any(|text| one.lower.contains(text)));
         self.0.drain(..recovery.unwrap_or(0));
         self.forget_replaced_errors();
         let recent = self.0.len().saturating_sub(3 * LAST_MESSAGES);
-        let lasts =
-            |(at, one): &(usize, Message)| one.level > Level::Info && (*at >= recent || counts[&one.shape()] > 1);
-        let lasting = Self(self.0.into_iter().enumerate().filter(lasts).map(|(_, one)| one).collect());
+        let lasts = |(at, one): &(usize, Message)| {
+            one.level > Level::Info && (*at >= recent || counts[&one.shape()] > 1)
+        };
+        let lasting = Self(
+            self.0
+                .into_iter()
+                .enumerate()
+                .filter(lasts)
+                .map(|(_, one)| one)
+                .collect(),
+        );
         lasting.reason_of_exit(engine).or(last)
     }
 
     /// A loop that fails with another error now has got past the earlier one.
     fn forget_replaced_errors(&mut self) {
-        let errors = self.0.iter().filter(|one| one.level >= Level::Error).map(Message::shape).collect_vec();
-        let Some(third_last) = errors.iter().positions(|shape| Some(shape) == errors.last()).nth_back(2) else {
+        let errors = self
+            .0
+            .iter()
+            .filter(|one| one.level >= Level::Error)
+            .map(Message::shape)
+            .collect_vec();
+        let Some(third_last) = errors
+            .iter()
+            .positions(|shape| Some(shape) == errors.last())
+            .nth_back(2)
+        else {
             return;
         };
         let (earlier, present) = errors.split_at(third_last);
-        let replaced = earlier.iter().duplicates().filter(|shape| !present.contains(shape)).collect_vec();
+        let replaced = earlier
+            .iter()
+            .duplicates()
+            .filter(|shape| !present.contains(shape))
+            .collect_vec();
         self.0.retain(|one| !replaced.contains(&&one.shape()));
     }
 
-    /// The first of the last errors, unless their cause is known. A wrapper often reports only that its server has failed.
+    /// The first of the last errors, unless their cause is known. A wrapper often reports only that
+    /// its server has failed.
     pub(super) fn onset(&self, engine: &str) -> Option<Message> {
-        self.known(engine).or_else(|| self.last_errors().into_iter().find(|one| one.is_specific()).cloned())
+        self.known(engine).or_else(|| {
+            self.last_errors()
+                .into_iter()
+                .find(|one| one.is_specific())
+                .cloned()
+        })
     }
 
     fn end(&self) -> &[Message] {
@@ -260,25 +357,52 @@ impl Log {
 
     /// A message with a known symptom. An earlier one counts only if no other is clearly worse.
     fn known(&self, engine: &str) -> Option<Message> {
-        let least = self.0.iter().map(|one| one.level).max()?.clamp(Level::Warning, Level::Error);
+        let least = self
+            .0
+            .iter()
+            .map(|one| one.level)
+            .max()?
+            .clamp(Level::Warning, Level::Error);
         advice::log_texts(engine).find_map(|(text, is_common)| {
             // The details of an error often follow it without a severity.
-            let earlier = self.0.iter().filter(|one| (one.level >= least || one.is_detail) && !is_common);
-            let at_end = self.end().iter().filter(|one| one.level >= least || !is_common);
-            earlier.chain(at_end).rev().find_map(|one| Some(Message { focus: one.lower.find(text)?, ..one.clone() }))
+            let earlier = self
+                .0
+                .iter()
+                .filter(|one| (one.level >= least || one.is_detail) && !is_common);
+            let at_end = self
+                .end()
+                .iter()
+                .filter(|one| one.level >= least || !is_common);
+            earlier.chain(at_end).rev().find_map(|one| {
+                Some(Message {
+                    focus: one.lower.find(text)?,
+                    ..one.clone()
+                })
+            })
         })
     }
 
     /// The last errors that belong together.
     fn last_errors(&self) -> Vec<&Message> {
-        let errors: Vec<usize> = self.0.iter().positions(|one| one.level >= Level::Error).collect();
-        let event = errors.chunk_by(|one, next| next - one <= MAX_GAP + 1).next_back();
+        let errors: Vec<usize> = self
+            .0
+            .iter()
+            .positions(|one| one.level >= Level::Error)
+            .collect();
+        let event = errors
+            .chunk_by(|one, next| next - one <= MAX_GAP + 1)
+            .next_back();
         event.into_iter().flatten().map(|at| &self.0[*at]).collect()
     }
 
     /// That of them which the others follow from.
     fn last_error(&self) -> Option<&Message> {
-        let newest_first = || self.last_errors().into_iter().rev().unique_by(|one| one.shape());
+        let newest_first = || {
+            self.last_errors()
+                .into_iter()
+                .rev()
+                .unique_by(|one| one.shape())
+        };
         newest_first()
             .find(|one| one.is_exception())
             .or_else(|| newest_first().max_by_key(|one| (one.is_specific(), one.level)))
@@ -288,15 +412,22 @@ impl Log {
 fn without_colours(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
     let first = parts.next();
-    first.into_iter().chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text))).collect()
+    first
+        .into_iter()
+        .chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text)))
+        .collect()
 }
 
 /// The start and the end of a long text, in which each error wraps its cause.
 pub(super) fn both_ends(text: &str) -> String {
-    let letters = without_passwords(&phrase::clause(text)).chars().collect_vec();
+    let letters = without_passwords(&phrase::clause(text))
+        .chars()
+        .collect_vec();
     let (half, gap) = (MAX_LINE_CHARS / 2, ['.'; 3]);
     let kept = match letters.len() {
-        count if count > MAX_LINE_CHARS => [&letters[..half - gap.len()], &gap, &letters[count - half..]].concat(),
+        count if count > MAX_LINE_CHARS => {
+            [&letters[..half - gap.len()], &gap, &letters[count - half..]].concat()
+        }
         _ => letters,
     };
     excerpt(&String::from_iter(kept), 0)
@@ -305,22 +436,43 @@ pub(super) fn both_ends(text: &str) -> String {
 /// The part of a line around the byte offset `at`.
 fn excerpt(line: &str, at: usize) -> String {
     let total = line.chars().count();
-    let start = line[..at].chars().count().saturating_sub(MAX_LINE_CHARS / 3).min(total.saturating_sub(MAX_LINE_CHARS));
+    let start = line[..at]
+        .chars()
+        .count()
+        .saturating_sub(MAX_LINE_CHARS / 3)
+        .min(total.saturating_sub(MAX_LINE_CHARS));
     // Backticks mark the commands that this program suggests.
-    let text: String = line.chars().skip(start).take(MAX_LINE_CHARS).map(|c| if c == '`' { '\'' } else { c }).collect();
+    let text: String = line
+        .chars()
+        .skip(start)
+        .take(MAX_LINE_CHARS)
+        .map(|c| if c == '`' { '\'' } else { c })
+        .collect();
     let dots = |is_cut| if is_cut { "..." } else { "" };
-    format!("{}{}{}", dots(start > 0), without_passwords(&phrase::clause(&text)), dots(start + MAX_LINE_CHARS < total))
+    format!(
+        "{}{}{}",
+        dots(start > 0),
+        without_passwords(&phrase::clause(&text)),
+        dots(start + MAX_LINE_CHARS < total)
+    )
 }
 
 /// Masks passwords in URLs and in assignments. A log can have secrets in any other form, too.
 fn without_passwords(line: &str) -> String {
     let mask = |word: &str| {
-        let in_url = word
-            .split_once("://")
-            .and_then(|(scheme, rest)| Some(format!("{scheme}://***@{}", rest.rsplit_once('@')?.1)));
-        let is_secret =
-            |key: &str| ["password", "secret", "token"].iter().any(|end| key.to_ascii_lowercase().ends_with(end));
-        let assigned = || word.split_once('=').filter(|(key, _)| is_secret(key)).map(|(key, _)| format!("{key}=***"));
+        let in_url = word.split_once("://").and_then(|(scheme, rest)| {
+            Some(format!("{scheme}://***@{}", rest.rsplit_once('@')?.1))
+        });
+        let is_secret = |key: &str| {
+            ["password", "secret", "token"]
+                .iter()
+                .any(|end| key.to_ascii_lowercase().ends_with(end))
+        };
+        let assigned = || {
+            word.split_once('=')
+                .filter(|(key, _)| is_secret(key))
+                .map(|(key, _)| format!("{key}=***"))
+        };
         in_url.or_else(assigned).unwrap_or_else(|| word.to_owned())
     };
     line.split(' ').map(mask).collect::<Vec<_>>().join(" ")
@@ -331,14 +483,20 @@ mod tests {
     use super::*;
 
     fn reason(log: &str) -> String {
-        Log::parse(log).reason_of_exit("postgres").map(|one| one.excerpt()).unwrap_or_default()
+        Log::parse(log)
+            .reason_of_exit("postgres")
+            .map(|one| one.excerpt())
+            .unwrap_or_default()
     }
 
     #[test]
     fn the_severity_is_that_of_the_format() {
         for (line, level) in [
             ("2026-12-01 02:59:50 UTC [7] FATAL:  x", Level::Fatal),
-            ("2026-12-01T02:59:50Z 0 [Warning] [MY-1] a fatal x", Level::Warning),
+            (
+                "2026-12-01T02:59:50Z 0 [Warning] [MY-1] a fatal x",
+                Level::Warning,
+            ),
             ("E1201 02:59:50.1 7 main.cc:1] x", Level::Error),
             ("ts=1 level=error msg=x", Level::Error),
             (r#"{"s":"F","msg":"x"}"#, Level::Fatal),
@@ -353,11 +511,18 @@ mod tests {
     #[test]
     fn the_original_error_is_preferred_to_those_that_follow_from_it() {
         assert_eq!(
-            reason("starting\nFATAL: no quorum\n\tat Main.failed(Main.java:1)\nshutdown error\nbye\n"),
+            reason(
+                "starting\nFATAL: no quorum\n\tat Main.failed(Main.java:1)\nshutdown error\nbye\n"
+            ),
             "FATAL: no quorum"
         );
         let first = "[ERROR] the page size differs from that of the file";
-        assert_eq!(reason(&format!("{first}\n[ERROR] the storage engine has not started\n[ERROR] Aborting")), first);
+        assert_eq!(
+            reason(&format!(
+                "{first}\n[ERROR] the storage engine has not started\n[ERROR] Aborting"
+            )),
+            first
+        );
         assert_eq!(
             reason("ERROR start\na.AException: x\nCaused by: b.BException: y\nINFO bye"),
             "Caused by: b.BException: y"
@@ -367,15 +532,30 @@ mod tests {
 
     #[test]
     fn an_old_error_of_a_running_server_counts_only_if_it_is_repeated() {
-        let trouble = |log: String| Log::parse(&log).lasting_trouble("postgres", false).unwrap().excerpt();
+        let trouble = |log: String| {
+            Log::parse(&log)
+                .lasting_trouble("postgres", false)
+                .unwrap()
+                .excerpt()
+        };
         let round = format!("ERROR: no space left\n{}", "LOG: fine\n".repeat(20));
-        assert_eq!([trouble(round.repeat(2)), trouble(round)], ["ERROR: no space left", "LOG: fine"]);
+        assert_eq!(
+            [trouble(round.repeat(2)), trouble(round)],
+            ["ERROR: no space left", "LOG: fine"]
+        );
     }
 
     #[test]
     fn a_repeated_error_is_over_when_another_one_has_taken_its_place() {
-        let log = "FATAL: password authentication failed\n".repeat(3) + &"FATAL: the slot is gone\n".repeat(3);
-        assert_eq!(Log::parse(&log).lasting_trouble("postgres", false).unwrap().excerpt(), "FATAL: the slot is gone");
+        let log = "FATAL: password authentication failed\n".repeat(3)
+            + &"FATAL: the slot is gone\n".repeat(3);
+        assert_eq!(
+            Log::parse(&log)
+                .lasting_trouble("postgres", false)
+                .unwrap()
+                .excerpt(),
+            "FATAL: the slot is gone"
+        );
     }
 
     #[test]
@@ -386,7 +566,13 @@ mod tests {
 
     #[test]
     fn a_long_line_is_cut_around_its_symptom() {
-        let line = reason(&format!("{0} No space left on device {0}", "\u{e9}".repeat(1000)));
-        assert!(line.contains("No space left on device") && line.chars().count() <= MAX_LINE_CHARS + 6, "{line}");
+        let line = reason(&format!(
+            "{0} No space left on device {0}",
+            "\u{e9}".repeat(1000)
+        ));
+        assert!(
+            line.contains("No space left on device") && line.chars().count() <= MAX_LINE_CHARS + 6,
+            "{line}"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! What is wrong. A rule reports what it measures about one object; `advice` adds what that means and what to do, and `causes` links
-//! findings to those that explain them.
+//! What is wrong. A rule reports what it measures about one object; `advice` adds what that means
+//! and what to do, and `causes` links findings to those that explain them.
 
 mod advice;
 
@@ -26,7 +26,11 @@ mod workload;
 pub(super) fn find<'a>(
     database: &DatabaseContext<'a>,
     context: &SetContext<'a>,
-    Facts { head, orphaned_claims, .. }: &Facts,
+    Facts {
+        head,
+        orphaned_claims,
+        ..
+    }: &Facts,
     topology: &Topology,
     replication: &ReplicationState<'_>,
     criteria: &Criteria,
@@ -70,11 +74,21 @@ pub(super) fn find<'a>(
 
 /// The order of findings: causes before their consequences, then the most urgent first.
 pub(super) fn rank(is_cause: bool, severity: Severity, code: Code, subject: &Subject) -> impl Ord {
-    // Mending anything else first may give a second or an empty primary its clients, or discard data.
-    let can_wait =
-        !matches!(code, Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway);
+    // Mending anything else first may give a second or an empty primary its clients, or discard
+    // data.
+    let can_wait = !matches!(
+        code,
+        Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway
+    );
     // A resize continues only while all members run.
     let urgency = (code.is_precaution(), can_wait, code == Code::ResizePending);
     let kind = subject.nouns().map(|nouns| nouns.resource);
-    (!is_cause, severity, urgency, code, kind, names::natural_sort_key(subject.name()))
+    (
+        !is_cause,
+        severity,
+        urgency,
+        code,
+        kind,
+        names::natural_sort_key(subject.name()),
+    )
 }

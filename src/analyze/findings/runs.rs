@@ -6,14 +6,14 @@ use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::{Facts, state};
 use crate::model::{
-    Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, Request, Resource,
-    RunState, Severity, Subject, Taint, Topology, UnfinishedRun, Variant, Volume, copy_claim_name,
-    relocation_taint_value, retained_for,
+    Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT,
+    Request, Resource, RunState, Severity, Subject, Taint, Topology, UnfinishedRun, Variant,
+    Volume, copy_claim_name, relocation_taint_value, retained_for,
 };
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
-const KEEP_GATE: &str =
-    "delete the pods *-source and *-target, but keep *-gate: it fences the evicted primary until its `rebuild`";
+const KEEP_GATE: &str = "delete the pods *-source and *-target, but keep *-gate: it fences the \
+    evicted primary until its `rebuild`";
 
 /// What a run causes for the members that it changes. A crash or a full volume is never planned.
 const OF_MEMBERS: &[Code] = &[
@@ -67,14 +67,30 @@ const OF_RUNS: &[Code] = &[
     Code::MemberWithoutPod,
 ];
 
-/// Makes the findings that a running plan causes its consequences. Their advice would work against it.
+/// Makes the findings that a running plan causes its consequences. Their advice would work against
+/// it.
 pub(crate) fn attribute(database: &DatabaseContext<'_>, sets: &mut [Facts]) {
-    let mut running = database.first().index.runs().into_iter().flatten().filter(|run| run.state == RunState::Running);
-    let Some(run) = running.find(|run| sets.iter().any(|set| set.head.uid == run.workload)) else { return };
+    let mut running = database
+        .first()
+        .index
+        .runs()
+        .into_iter()
+        .flatten()
+        .filter(|run| run.state == RunState::Running);
+    let Some(run) = running.find(|run| sets.iter().any(|set| set.head.uid == run.workload)) else {
+        return;
+    };
     let all = || sets.iter().flat_map(|set| &set.findings);
-    let Some(plan) = all().find(|one| one.code == Code::UnfinishedRun).map(Finding::reference) else { return };
-    let planned: Vec<_> =
-        all().filter(|one| one.is_cause() && is_planned(database, run, one)).map(Finding::reference).collect();
+    let Some(plan) = all()
+        .find(|one| one.code == Code::UnfinishedRun)
+        .map(Finding::reference)
+    else {
+        return;
+    };
+    let planned: Vec<_> = all()
+        .filter(|one| one.is_cause() && is_planned(database, run, one))
+        .map(Finding::reference)
+        .collect();
     for finding in sets.iter_mut().flat_map(|set| &mut set.findings) {
         let was_cause = finding.is_cause();
         finding.caused_by.retain(|cause| !planned.contains(cause));
@@ -87,14 +103,19 @@ pub(crate) fn attribute(database: &DatabaseContext<'_>, sets: &mut [Facts]) {
 
 fn is_planned(database: &DatabaseContext<'_>, run: &UnfinishedRun, finding: &Finding) -> bool {
     let is_changed = |(set, member): (&SetContext<'_>, &OrdinalContext<'_>)| {
-        let is_broken =
-            member.pod.is_some_and(|pod| pod.node.is_some() && state::broken_reason(pod, set.index.now()).is_some());
+        let is_broken = member.pod.is_some_and(|pod| {
+            pod.node.is_some() && state::broken_reason(pod, set.index.now()).is_some()
+        });
         run.members.contains(&member.name) && !is_broken
     };
     OF_RUNS.contains(&finding.code)
         || run.moves_primary
-            && (OF_PROMOTIONS.contains(&finding.code) || finding.variant == Some(Variant::OtherTimeline))
-        || OF_MEMBERS.contains(&finding.code) && database.ordinal_about(&finding.subject).is_some_and(is_changed)
+            && (OF_PROMOTIONS.contains(&finding.code)
+                || finding.variant == Some(Variant::OtherTimeline))
+        || OF_MEMBERS.contains(&finding.code)
+            && database
+                .ordinal_about(&finding.subject)
+                .is_some_and(is_changed)
 }
 
 pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
@@ -102,44 +123,80 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     find_pods_behind_fence(context, findings);
     let runs = context.index.runs().unwrap_or_default();
     let mut states = Vec::new();
-    for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
+    for run in runs
+        .iter()
+        .filter(|run| run.workload == context.workload.meta.uid)
+    {
         states.push(run.state);
         let finding = |severity, code, predicate| {
             let variant = run.is_migration.then_some(Variant::Migration);
-            Finding::new(severity, code, context.workload, predicate).evidence(&run.summary).variant(variant)
+            Finding::new(severity, code, context.workload, predicate)
+                .evidence(&run.summary)
+                .variant(variant)
         };
-        let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
+        let changes = if run.changes.is_empty() {
+            "none".to_owned()
+        } else {
+            run.changes.join("; ")
+        };
         let stopped = |request: Request| {
             let (severity, blocked) = match member_kept_down(context) {
                 Some(member) => (Severity::Critical, format!("{member} stays down until")),
-                None => (Severity::Warning, "no other change can start before".to_owned()),
+                None => (
+                    Severity::Warning,
+                    "no other change can start before".to_owned(),
+                ),
             };
             finding(severity, Code::UnfinishedRun, "has an unfinished run")
-                .why(format!("{blocked} `{}`; changes still in effect: {changes}", request.name()))
+                .why(format!(
+                    "{blocked} `{}`; changes still in effect: {changes}",
+                    request.name()
+                ))
                 .next(context.plugin(request))
         };
         findings.push(match run.state {
             RunState::Running => finding(Severity::Note, Code::UnfinishedRun, "is being changed"),
             RunState::NeedsResume => stopped(Request::Resume(set())),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
-            RunState::NeedsOverride { command } => {
-                finding(Severity::Critical, Code::UnfinishedRun, "has an unfinished run")
-                    .why("a PVC of the member was deleted meanwhile, and it has got a volume without its data")
-                    .option(
-                        format!("restart it with its data, and retain that volume (`{command}` needs an override)"),
-                        None,
-                    )
-            }
+            RunState::NeedsOverride { command } => finding(
+                Severity::Critical,
+                Code::UnfinishedRun,
+                "has an unfinished run",
+            )
+            .why(
+                "a PVC of the member was deleted meanwhile, and it has got a volume without its \
+                 data",
+            )
+            .option(
+                format!(
+                    "restart it with its data, and retain that volume (`{command}` needs an \
+                     override)"
+                ),
+                None,
+            ),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
-                let to = topology.primaries().next().map(|primary| primary.pod.clone());
-                finding(Severity::Warning, Code::RunLeftover, "may have temporary settings")
-                    .why("a member that restarts may get another role")
-                    .next(context.plugin(Request::Promote { database: set(), to }))
+                let to = topology
+                    .primaries()
+                    .next()
+                    .map(|primary| primary.pod.clone());
+                finding(
+                    Severity::Warning,
+                    Code::RunLeftover,
+                    "may have temporary settings",
+                )
+                .why("a member that restarts may get another role")
+                .next(context.plugin(Request::Promote {
+                    database: set(),
+                    to,
+                }))
             }
         });
     }
-    for ordinal in context.desired_ordinals().filter(|ordinal| ordinal.is_fenced()) {
+    for ordinal in context
+        .desired_ordinals()
+        .filter(|ordinal| ordinal.is_fenced())
+    {
         findings.push(fenced_member(context, topology, ordinal, &states));
     }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
@@ -154,28 +211,47 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
 
 /// A member that is not scheduled while a migration of its StatefulSet has tainted a node.
 fn member_kept_down<'c>(context: &'c SetContext<'_>) -> Option<&'c PodName> {
-    context.index.nodes().flat_map(|node| &node.taints).find(|taint| is_relocation_taint(context, taint))?;
-    let is_down =
-        |ordinal: &&OrdinalContext<'_>| ordinal.pod.is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
-    context.desired_ordinals().find(is_down).map(|ordinal| &ordinal.name)
+    context
+        .index
+        .nodes()
+        .flat_map(|node| &node.taints)
+        .find(|taint| is_relocation_taint(context, taint))?;
+    let is_down = |ordinal: &&OrdinalContext<'_>| {
+        ordinal
+            .pod
+            .is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some())
+    };
+    context
+        .desired_ordinals()
+        .find(is_down)
+        .map(|ordinal| &ordinal.name)
 }
 
 fn is_relocation_taint(context: &SetContext<'_>, taint: &Taint) -> bool {
     let meta = &context.workload.meta;
-    taint.key.starts_with(RELOCATION_TAINT) && taint.value == relocation_taint_value(&meta.namespace, &meta.name)
+    taint.key.starts_with(RELOCATION_TAINT)
+        && taint.value == relocation_taint_value(&meta.namespace, &meta.name)
 }
 
-/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds.
+/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays
+/// until the new primary responds.
 fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
-    if context.workload.pod_management != PodManagement::OrderedReady || !context.index.has_read(Resource::Pods) {
+    if context.workload.pod_management != PodManagement::OrderedReady
+        || !context.index.has_read(Resource::Pods)
+    {
         return;
     }
-    for missing in
-        context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none() && !one.is_fenced())
+    for missing in context
+        .desired_ordinals()
+        .filter(|one| one.pod.is_none() && one.foreign.is_none() && !one.is_fenced())
     {
-        let mut blocking =
-            context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
-        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(|one| one.is_fenced()) else { return };
+        let mut blocking = context
+            .ordinals
+            .iter()
+            .filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
+        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(|one| one.is_fenced()) else {
+            return;
+        };
         let predicate = format!("is not recreated while {fenced} is fenced (OrderedReady)");
         let copy = Change::CopyPod {
             namespace: context.workload.meta.namespace.clone(),
@@ -184,9 +260,19 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Vec<Finding>)
             ordinal: missing.ordinal,
         };
         findings.push(
-            Finding::new(Severity::Critical, Code::RunLeftover, &missing.name, predicate)
-                .why(format!("without the fence, {fenced} could start as a second primary"))
-                .option(format!("create the pod from the manifest of {fenced}"), context.change(copy)),
+            Finding::new(
+                Severity::Critical,
+                Code::RunLeftover,
+                &missing.name,
+                predicate,
+            )
+            .why(format!(
+                "without the fence, {fenced} could start as a second primary"
+            ))
+            .option(
+                format!("create the pod from the manifest of {fenced}"),
+                context.change(copy),
+            ),
         );
     }
 }
@@ -200,16 +286,31 @@ fn fenced_member(
 ) -> Finding {
     let (pod, database) = (&ordinal.name, context.workload.name());
     let down = context.node_of(ordinal).filter(|node| !node.is_ready());
-    let cordoned = context.node_of(ordinal).filter(|node| node.unschedulable && ordinal.pinned_to().is_some());
+    let cordoned = context
+        .node_of(ordinal)
+        .filter(|node| node.unschedulable && ordinal.pinned_to().is_some());
     let uncordon = cordoned.map(|node| context.change(Change::Uncordon(node.name())));
-    let is_node_gone =
-        context.index.has_read(Resource::Nodes) && ordinal.pinned_to().is_some() && context.node_of(ordinal).is_none();
-    let evidence = down.map(|node| format!("node/{} {}", node.meta.name, nodes::down_since(context, &[node])));
+    let is_node_gone = context.index.has_read(Resource::Nodes)
+        && ordinal.pinned_to().is_some()
+        && context.node_of(ordinal).is_none();
+    let evidence = down.map(|node| {
+        format!(
+            "node/{} {}",
+            node.meta.name,
+            nodes::down_since(context, &[node])
+        )
+    });
     let finding = Finding::new(Severity::Warning, Code::MemberFenced, pod, "is fenced")
         .optional_evidence(evidence)
-        .why("it may be a former primary, so its PVC is Lost on purpose: do not delete that; its volume is kept");
-    let unbound =
-        ordinal.claims.iter().filter_map(|pvc| pvc.claim.zip(pvc.volume)).filter(|(_, volume)| volume.is_fenced());
+        .why(
+            "it may be a former primary, so its PVC is Lost on purpose: do not delete that; its \
+             volume is kept",
+        );
+    let unbound = ordinal
+        .claims
+        .iter()
+        .filter_map(|pvc| pvc.claim.zip(pvc.volume))
+        .filter(|(_, volume)| volume.is_fenced());
     let unfence = unbound.map(|(claim, volume)| {
         context.change(Change::UnfenceVolume {
             volume: volume.name(),
@@ -217,88 +318,164 @@ fn fenced_member(
             uid: claim.meta.uid.clone(),
         })
     });
-    let others_respond = context.ordinals.iter().all(|other| other.is_fenced() || topology.has_role(&other.name));
-    let promoter = crate::engines::recognise(context.workload, None).0.promoter.as_ref();
-    let needs_rebuild = ordinal.claims.iter().filter_map(|pvc| pvc.claim).any(|claim| claim.is_exchanged)
+    let others_respond = context
+        .ordinals
+        .iter()
+        .all(|other| other.is_fenced() || topology.has_role(&other.name));
+    let promoter = crate::engines::recognise(context.workload, None)
+        .0
+        .promoter
+        .as_ref();
+    let needs_rebuild = ordinal
+        .claims
+        .iter()
+        .filter_map(|pvc| pvc.claim)
+        .any(|claim| claim.is_exchanged)
         && promoter.is_some_and(|promoter| !promoter.rejoins_after_exchange);
     // In a cluster that elects, only a recovery fences.
     let was_given_up = topology.serving().next().is_some()
         && (promoter.is_none() || topology.is_peer_cluster() || topology.has_failover_manager());
     match topology.primaries().next() {
         _ if states.iter().any(|state| state.blocks_changes()) => finding,
-        _ if topology.has_lost_majority => finding.next(context.plugin(Request::Failover(database))),
-        primary if was_given_up || primary.is_some() && needs_rebuild => {
-            finding.option("keep its volume, and give it a new one", context.plugin(Request::Rebuild(pod.clone())))
+        _ if topology.has_lost_majority => {
+            finding.next(context.plugin(Request::Failover(database)))
         }
+        primary if was_given_up || primary.is_some() && needs_rebuild => finding.option(
+            "keep its volume, and give it a new one",
+            context.plugin(Request::Rebuild(pod.clone())),
+        ),
         Some(_) if down.is_some() || is_node_gone => finding
-            .option("give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone())))
+            .option(
+                "give it a new volume on another node",
+                context.plugin(Request::Rebuild(pod.clone())),
+            )
             .option("or bring its node back; then it can rejoin", None),
         Some(_) if uncordon.is_some() && !topology.has_role(pod) => finding
-            .option("if the work on its node is done, uncordon that; then it can rejoin", uncordon)
-            .option("or give it a new volume on another node", context.plugin(Request::Rebuild(pod.clone()))),
+            .option(
+                "if the work on its node is done, uncordon that; then it can rejoin",
+                uncordon,
+            )
+            .option(
+                "or give it a new volume on another node",
+                context.plugin(Request::Rebuild(pod.clone())),
+            ),
         Some(primary) if !topology.has_role(pod) => finding
             .option(
                 "let it rejoin, without its unreplicated data",
-                context.plugin(Request::Promote { database, to: Some(primary.pod.clone()) }),
+                context.plugin(Request::Promote {
+                    database,
+                    to: Some(primary.pod.clone()),
+                }),
             )
-            .option("or keep its volume, and give it a new one", context.plugin(Request::Rebuild(pod.clone()))),
+            .option(
+                "or keep its volume, and give it a new one",
+                context.plugin(Request::Rebuild(pod.clone())),
+            ),
         None if !others_respond => finding,
         None if !states.contains(&RunState::Abandoned { needs_fence: false }) => {
             finding.next(context.plugin(Request::Failover(database)))
         }
-        Some(_) | None => {
-            finding.option("if it is to stay the primary, bind its volumes again", unfence.collect::<Command>())
-        }
+        Some(_) | None => finding.option(
+            "if it is to stay the primary, bind its volumes again",
+            unfence.collect::<Command>(),
+        ),
     }
 }
 
-/// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.
+/// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary,
+/// and another one is now.
 fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
     let mut runs = BTreeSet::new();
-    // A copy pod may be all that keeps a terminating PVC, and with it the member from starting empty.
-    let is_kept = |pvc: &&ClaimContext<'_>| pvc.claim.is_none_or(|claim| claim.meta.deleting.is_none());
-    for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter(is_kept) {
-        let Some(copy) = context.index.claim(context.namespace(), &copy_claim_name(pvc.name.as_str())) else {
+    // A copy pod may be all that keeps a terminating PVC, and with it the member from starting
+    // empty.
+    let is_kept =
+        |pvc: &&ClaimContext<'_>| pvc.claim.is_none_or(|claim| claim.meta.deleting.is_none());
+    for pvc in context
+        .ordinals
+        .iter()
+        .flat_map(|ordinal| &ordinal.claims)
+        .filter(is_kept)
+    {
+        let Some(copy) = context
+            .index
+            .claim(context.namespace(), &copy_claim_name(pvc.name.as_str()))
+        else {
             continue;
         };
-        let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
+        let Some(run) = copy
+            .meta
+            .labels
+            .get(HELPER_LABEL)
+            .filter(|run| runs.insert(*run))
+        else {
+            continue;
+        };
         let finding = left_by_migration(Subject::Claim(copy.name()), ABANDONED_COPY)
             .why("the member cannot be migrated while the copy exists");
         findings.push(if is_replaced {
             finding.option(format!("delete this PVC; {KEEP_GATE}"), None)
         } else {
-            finding.next(context.change(Change::DeleteHelpers { run: run.clone(), with_claims: true }))
+            finding.next(context.change(Change::DeleteHelpers {
+                run: run.clone(),
+                with_claims: true,
+            }))
         });
     }
     for node in context.index.nodes() {
-        for taint in node.taints.iter().filter(|taint| is_relocation_taint(context, taint)) {
-            let finding =
-                left_by_migration(node.into(), "accepts no pods").evidence("an abandoned migration has tainted it");
+        for taint in node
+            .taints
+            .iter()
+            .filter(|taint| is_relocation_taint(context, taint))
+        {
+            let finding = left_by_migration(node.into(), "accepts no pods")
+                .evidence("an abandoned migration has tainted it");
             findings.push(if is_replaced {
-                finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
+                finding.why(
+                    "without the taint, the evicted primary would start as a second one: re-clone \
+                     it first",
+                )
             } else {
                 // The findings of the two nodes of a run are merged, and have one command.
-                let tainted = context.index.nodes().filter(|other| other.taints.contains(taint));
-                let commands = tainted
-                    .map(|node| context.change(Change::RemoveTaint { node: node.name(), key: taint.key.clone() }));
+                let tainted = context
+                    .index
+                    .nodes()
+                    .filter(|other| other.taints.contains(taint));
+                let commands = tainted.map(|node| {
+                    context.change(Change::RemoveTaint {
+                        node: node.name(),
+                        key: taint.key.clone(),
+                    })
+                });
                 finding.next(commands.collect::<Command>())
             });
         }
     }
 }
 
-/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `cleanup`.
+/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until
+/// `cleanup`.
 fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
         // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
-        for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
+        for pvc in ordinal
+            .claims
+            .iter()
+            .filter(|pvc| pvc.claim.is_some_and(is_bound))
+        {
             let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
-            let is_stale = |volume: &&Volume| volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL);
-            let volumes = names.iter().flat_map(|name| context.index.volumes_of(context.namespace(), name));
+            let is_stale = |volume: &&Volume| {
+                volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL)
+            };
+            let volumes = names
+                .iter()
+                .flat_map(|name| context.index.volumes_of(context.namespace(), name));
             for volume in volumes.copied().filter(is_stale) {
                 let run = volume.meta.labels[HELPER_LABEL].clone();
-                let delete_reader = context.change(Change::DeleteHelpers { run, with_claims: false });
+                let delete_reader = context.change(Change::DeleteHelpers {
+                    run,
+                    with_claims: false,
+                });
                 let retained_for = retained_for(&context.workload.meta.namespace, &ordinal.name);
                 let release = context.change(Change::ReleaseVolume {
                     volume: volume.name(),
@@ -314,7 +491,10 @@ fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mu
                     )
                 };
                 let finding = left_by_migration(volume.into(), ABANDONED_COPY);
-                let why = format!("a new pvc/{} could get its data, so the command releases the PV; {pods}", pvc.name);
+                let why = format!(
+                    "a new pvc/{} could get its data, so the command releases the PV; {pods}",
+                    pvc.name
+                );
                 findings.push(finding.why(why).next(command));
             }
         }
@@ -322,5 +502,6 @@ fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mu
 }
 
 fn left_by_migration(subject: Subject, predicate: &str) -> Finding {
-    Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate).variant(Variant::Migration)
+    Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate)
+        .variant(Variant::Migration)
 }

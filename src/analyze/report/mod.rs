@@ -8,7 +8,10 @@ use serde::Serialize;
 
 use super::facts::{Facts, Head, OrphanedClaim, Row};
 use crate::engines;
-use crate::model::{Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Wording, WorkloadName};
+use crate::model::{
+    Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Wording,
+    WorkloadName,
+};
 
 /// Everything that `status` shows about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,17 +31,35 @@ pub struct Report {
 impl Report {
     /// Makes the reports of the StatefulSets of one database.
     pub fn of_sets(mut sets: Vec<Facts>) -> Vec<Self> {
-        let take = |set: &mut Facts| std::mem::take(&mut set.findings).into_iter().map(MergedFinding::from).collect();
+        let take = |set: &mut Facts| {
+            std::mem::take(&mut set.findings)
+                .into_iter()
+                .map(MergedFinding::from)
+                .collect()
+        };
         let findings = merge::of_sets(sets.iter_mut().map(take).collect());
-        let report =
-            |(Facts { head, rows, orphaned_claims, .. }, findings)| Self { head, rows, orphaned_claims, findings };
+        let report = |(
+            Facts {
+                head,
+                rows,
+                orphaned_claims,
+                ..
+            },
+            findings,
+        )| Self {
+            head,
+            rows,
+            orphaned_claims,
+            findings,
+        };
         sets.into_iter().zip(findings).map(report).collect()
     }
 
     /// Splits reports into those of each database, which are adjacent.
     pub fn by_database(reports: &[Self]) -> impl Iterator<Item = &[Self]> {
         reports.chunk_by(|one, other| {
-            one.head.namespace == other.head.namespace && one.head.database_subject() == other.head.database_subject()
+            one.head.namespace == other.head.namespace
+                && one.head.database_subject() == other.head.database_subject()
         })
     }
 
@@ -49,61 +70,93 @@ impl Report {
 
     /// The most important cause, unless it is only a note.
     pub fn first_problem(&self) -> Option<&MergedFinding> {
-        self.causes().next().filter(|finding| finding.severity != Severity::Note)
+        self.causes()
+            .next()
+            .filter(|finding| finding.severity != Severity::Note)
     }
 
-    /// Whether every member is ready and was measured, and there is no warning. Unknown is not healthy.
+    /// Whether every member is ready and was measured, and there is no warning. Unknown is not
+    /// healthy.
     pub fn is_healthy(&self) -> bool {
         self.head.replicas > 0 && self.doubt().is_none() && self.rows.iter().all(Row::is_measured)
     }
 
-    /// The first reason why it fails `--check`. Without a known engine there is nothing to measure, so ready pods are enough.
+    /// The first reason why it fails `--check`. Without a known engine there is nothing to measure,
+    /// so ready pods are enough.
     pub fn doubt(&self) -> Option<String> {
-        let Head { verdict, engine, .. } = &self.head;
+        let Head {
+            verdict, engine, ..
+        } = &self.head;
         let is_doubt = |finding: &&MergedFinding| {
             finding.severity != Severity::Note
                 || matches!(
                     finding.code,
-                    Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing | Code::UnfinishedRun
+                    Code::NotRead
+                        | Code::ProbeFailed
+                        | Code::CredentialsMissing
+                        | Code::UnfinishedRun
                 )
         };
         if let Some(finding) = self.first_problem() {
             return Some(finding.message.summary());
         }
         // What a probe could not measure matters more than a kind of object that was not read.
-        if let Some(finding) = self.findings.iter().filter(is_doubt).min_by_key(|finding| finding.code == Code::NotRead)
+        if let Some(finding) = self
+            .findings
+            .iter()
+            .filter(is_doubt)
+            .min_by_key(|finding| finding.code == Code::NotRead)
         {
             return Some(finding.message.to_string());
         }
         if !self.head.is_ready() || verdict.alarm.is_some() {
             return Some(verdict.with_alarm(&format!("{} ready", self.head.readiness())));
         }
-        let unmeasured =
-            self.rows.iter().find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
+        let unmeasured = self
+            .rows
+            .iter()
+            .find(|row| !engines::is_generic(&engine.engine) && row.role.value().is_none())?;
         Some(format!("the role of {} is unknown", unmeasured.pod))
     }
 
-    /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other
-    /// fields about a StatefulSet are those of the first one.
+    /// Combines the reports of the StatefulSets of one database. The head has the name and the
+    /// counts of the database; its other fields about a StatefulSet are those of the first one.
     ///
     /// # Panics
     /// If there is no report.
     pub fn of_database(reports: &[Self]) -> Cow<'_, Self> {
-        let [first, _, ..] = reports else { return Cow::Borrowed(&reports[0]) };
+        let [first, _, ..] = reports else {
+            return Cow::Borrowed(&reports[0]);
+        };
         let findings = merge::of_database(reports.iter().flat_map(|report| &report.findings));
         let head = Head {
-            name: first
-                .head
-                .database
-                .as_ref()
-                .map_or_else(|| first.head.name.clone(), |one| WorkloadName(one.name.clone())),
-            replicas: reports.iter().map(|one| one.head.replicas).fold(0, u32::saturating_add),
-            ready: reports.iter().try_fold(0, |sum, one| Some(one.head.ready?.saturating_add(sum))),
+            name: first.head.database.as_ref().map_or_else(
+                || first.head.name.clone(),
+                |one| WorkloadName(one.name.clone()),
+            ),
+            replicas: reports
+                .iter()
+                .map(|one| one.head.replicas)
+                .fold(0, u32::saturating_add),
+            ready: reports
+                .iter()
+                .try_fold(0, |sum, one| Some(one.head.ready?.saturating_add(sum))),
             ..first.head.clone()
         };
-        let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
-        let orphaned_claims = reports.iter().flat_map(|report| report.orphaned_claims.clone()).collect();
-        Cow::Owned(Self { head, rows, orphaned_claims, findings })
+        let rows = reports
+            .iter()
+            .flat_map(|report| report.rows.clone())
+            .collect();
+        let orphaned_claims = reports
+            .iter()
+            .flat_map(|report| report.orphaned_claims.clone())
+            .collect();
+        Cow::Owned(Self {
+            head,
+            rows,
+            orphaned_claims,
+            findings,
+        })
     }
 }
 
@@ -146,8 +199,32 @@ pub struct MergedFinding {
 impl From<Finding> for MergedFinding {
     fn from(finding: Finding) -> Self {
         let (message, name) = (finding.wording(), finding.qualified(finding.subject.name()));
-        let Finding { severity, code, subject, form, quotes, why, next, options, caused_by, .. } = finding;
-        Self { severity, code, subject, message, quotes, why, next, options, caused_by, others: Vec::new(), name, form }
+        let Finding {
+            severity,
+            code,
+            subject,
+            form,
+            quotes,
+            why,
+            next,
+            options,
+            caused_by,
+            ..
+        } = finding;
+        Self {
+            severity,
+            code,
+            subject,
+            message,
+            quotes,
+            why,
+            next,
+            options,
+            caused_by,
+            others: Vec::new(),
+            name,
+            form,
+        }
     }
 }
 
@@ -159,17 +236,24 @@ impl MergedFinding {
 
     /// Whether it is a problem, or the reason why changes are refused.
     pub fn is_essential(&self) -> bool {
-        self.severity != Severity::Note || matches!(self.code, Code::UnfinishedRun | Code::CredentialsMissing)
+        self.severity != Severity::Note
+            || matches!(self.code, Code::UnfinishedRun | Code::CredentialsMissing)
     }
 
     /// The reference by which its consequences name it.
     pub fn reference(&self) -> FindingRef {
-        FindingRef { code: self.code, subject: self.subject.clone() }
+        FindingRef {
+            code: self.code,
+            subject: self.subject.clone(),
+        }
     }
 
     /// The message for a line that has already named an object.
     pub fn message_after(&self, named: &Subject) -> Wording {
         let is_named = self.subject == *named && self.others.is_empty();
-        Wording { subject: self.message.subject.clone().filter(|_| !is_named), ..self.message.clone() }
+        Wording {
+            subject: self.message.subject.clone().filter(|_| !is_named),
+            ..self.message.clone()
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! A healthy cluster: StatefulSet `db` in namespace `shop` with three streaming members on three nodes in three zones.
+//! A healthy cluster: StatefulSet `db` in namespace `shop` with three streaming members on three
+//! nodes in three zones.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +19,19 @@ pub(crate) fn now() -> Timestamp {
     "2025-05-12T03:00:00Z".parse().unwrap()
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every moment of the model is optional")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "every moment of the model is optional"
+)]
 pub(crate) fn ago(seconds: i64) -> Option<Timestamp> {
     Some(now() - SignedDuration::from_secs(seconds))
 }
 
 pub(crate) fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 pub(crate) fn meta(name: &str) -> Meta {
@@ -77,7 +84,10 @@ pub(crate) fn mk_set(name: &str, replicas: u32) -> Workload {
     Workload {
         meta: meta(name),
         replicas,
-        selector: Selector { labels: labels(&[("app", name)]), expressions: Vec::new() },
+        selector: Selector {
+            labels: labels(&[("app", name)]),
+            expressions: Vec::new(),
+        },
         service: name.to_owned(),
         template: PodTemplate {
             labels: labels(&[("app", name)]),
@@ -106,13 +116,20 @@ pub(crate) fn mk_set(name: &str, replicas: u32) -> Workload {
 pub(crate) fn mk_pod(set: &str, ordinal: u32, node: &str) -> Pod {
     let name = format!("{set}-{ordinal}");
     let mut meta = meta(&name);
-    meta.labels = labels(&[("app", set), (REVISION_LABEL, "rev-1"), ("statefulset.kubernetes.io/pod-name", &name)]);
+    meta.labels = labels(&[
+        ("app", set),
+        (REVISION_LABEL, "rev-1"),
+        ("statefulset.kubernetes.io/pod-name", &name),
+    ]);
     meta.owners = vec![owner("StatefulSet", set)];
     Pod {
         meta,
         node: Some(node.into()),
         phase: "Running".to_owned(),
-        conditions: vec![condition("PodScheduled", "True", "", ""), condition("Ready", "True", "", "")],
+        conditions: vec![
+            condition("PodScheduled", "True", "", ""),
+            condition("Ready", "True", "", ""),
+        ],
         container_states: vec![ContainerState {
             name: "postgres".into(),
             ready: true,
@@ -146,15 +163,25 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
 
 pub(crate) fn mk_volume(name: &str, claim: &str, node: &str) -> Volume {
     Volume {
-        meta: Meta { namespace: Namespace::default(), ..meta(name) },
+        meta: Meta {
+            namespace: Namespace::default(),
+            ..meta(name)
+        },
         phase: "Bound".to_owned(),
-        claim: Some(ClaimReference { namespace: "shop".into(), name: claim.into(), uid: Uid(format!("uid-{claim}")) }),
+        claim: Some(ClaimReference {
+            namespace: "shop".into(),
+            name: claim.into(),
+            uid: Uid(format!("uid-{claim}")),
+        }),
         class: "fast".to_owned(),
         access_modes: vec!["ReadWriteOnce".to_owned()],
         capacity_bytes: Some(20 * GIB),
         reclaim_policy: "Delete".to_owned(),
         source: "local".to_owned(),
-        node_terms: vec![NodeTerm { labels: vec![requirement("kubernetes.io/hostname", &[node])], fields: Vec::new() }],
+        node_terms: vec![NodeTerm {
+            labels: vec![requirement("kubernetes.io/hostname", &[node])],
+            fields: Vec::new(),
+        }],
         ..Volume::default()
     }
 }
@@ -196,7 +223,10 @@ pub(crate) fn mk_endpoint(service: &str, pod: &str) -> Endpoint {
 pub(crate) fn mk_pdb(name: &str, allowed: i32) -> Pdb {
     Pdb {
         meta: meta(name),
-        selector: Selector { labels: labels(&[("app", "db")]), expressions: Vec::new() },
+        selector: Selector {
+            labels: labels(&[("app", "db")]),
+            expressions: Vec::new(),
+        },
         has_selector: true,
         max_unavailable: Some("1".to_owned()),
         disruptions_allowed: allowed,
@@ -207,7 +237,13 @@ pub(crate) fn mk_pdb(name: &str, allowed: i32) -> Pdb {
     }
 }
 
-pub(crate) fn mk_event(kind: &str, name: &str, severity: &str, reason: &str, message: &str) -> Event {
+pub(crate) fn mk_event(
+    kind: &str,
+    name: &str,
+    severity: &str,
+    reason: &str,
+    message: &str,
+) -> Event {
     Event {
         namespace: "shop".into(),
         kind: kind.to_owned(),
@@ -225,7 +261,11 @@ pub(crate) fn mk_primary(pod: &str) -> Member {
     Member {
         role: Known::Value(Role::Primary),
         timeline: Some(4),
-        sessions: Known::Value(Sessions { active: 3, idle: 9, ..Sessions::default() }),
+        sessions: Known::Value(Sessions {
+            active: 3,
+            idle: 9,
+            ..Sessions::default()
+        }),
         system_id: Some("71".to_owned()),
         ..Member::unknown(pod.into(), "")
     }
@@ -247,7 +287,11 @@ pub(crate) fn mk_replica(pod: &str, lag_bytes: u64) -> Member {
 
 /// The commands of the options of a finding.
 pub(crate) fn commands(finding: &MergedFinding) -> Vec<String> {
-    finding.options.iter().filter_map(|option| Some(option.command.as_ref()?.to_string())).collect()
+    finding
+        .options
+        .iter()
+        .filter_map(|option| Some(option.command.as_ref()?.to_string()))
+        .collect()
 }
 
 /// The command of a finding that needs no decision.
@@ -256,7 +300,11 @@ pub(crate) fn next(finding: &MergedFinding) -> Option<String> {
 }
 
 pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
-    Gap { resource, why: why.to_owned(), attempted: true }
+    Gap {
+        resource,
+        why: why.to_owned(),
+        attempted: true,
+    }
 }
 
 /// A change of the healthy cluster.
@@ -278,24 +326,46 @@ impl TestCluster {
         let snapshot = Snapshot {
             taken_at: now(),
             workloads: vec![mk_set("db", 3)],
-            pods: places.iter().map(|(ordinal, node, _)| mk_pod("db", *ordinal, node)).collect(),
-            claims: places.iter().map(|(ordinal, ..)| mk_claim(&claim(*ordinal), &format!("pv-{ordinal}"))).collect(),
+            pods: places
+                .iter()
+                .map(|(ordinal, node, _)| mk_pod("db", *ordinal, node))
+                .collect(),
+            claims: places
+                .iter()
+                .map(|(ordinal, ..)| mk_claim(&claim(*ordinal), &format!("pv-{ordinal}")))
+                .collect(),
             volumes: places
                 .iter()
-                .map(|(ordinal, node, _)| mk_volume(&format!("pv-{ordinal}"), &claim(*ordinal), node))
+                .map(|(ordinal, node, _)| {
+                    mk_volume(&format!("pv-{ordinal}"), &claim(*ordinal), node)
+                })
                 .collect(),
-            nodes: places.iter().map(|(_, node, zone)| mk_node(node, zone)).collect(),
+            nodes: places
+                .iter()
+                .map(|(_, node, zone)| mk_node(node, zone))
+                .collect(),
             services: vec![mk_service("db", &[("app", "db")])],
-            endpoints: places.iter().map(|(ordinal, ..)| mk_endpoint("db", &format!("db-{ordinal}"))).collect(),
+            endpoints: places
+                .iter()
+                .map(|(ordinal, ..)| mk_endpoint("db", &format!("db-{ordinal}")))
+                .collect(),
             pdbs: vec![mk_pdb("db", 1)],
             ..Snapshot::default()
         };
         let topology = Topology {
             version: Known::Value("15.18".to_owned()),
-            members: vec![mk_primary("db-0"), mk_replica("db-1", 0), mk_replica("db-2", 0)],
+            members: vec![
+                mk_primary("db-0"),
+                mk_replica("db-1", 0),
+                mk_replica("db-2", 0),
+            ],
             ..Topology::unknown([], "")
         };
-        Self { snapshot, topology, engine: "postgres" }
+        Self {
+            snapshot,
+            topology,
+            engine: "postgres",
+        }
     }
 
     /// The healthy cluster with one change.
@@ -342,7 +412,8 @@ impl TestCluster {
     }
 
     pub(crate) fn node_down(&mut self, position: usize) {
-        self.node(position).conditions = vec![condition("Ready", "Unknown", "NodeStatusUnknown", "")];
+        self.node(position).conditions =
+            vec![condition("Ready", "Unknown", "NodeStatusUnknown", "")];
     }
 
     pub(crate) fn gap(&mut self, resource: Resource, why: &str) {
@@ -352,7 +423,10 @@ impl TestCluster {
     /// Makes every role unknown, as without a recognised engine.
     pub(crate) fn without_roles(&mut self) {
         self.engine = "generic";
-        self.topology = Topology::unknown(self.snapshot.pods.iter().map(Pod::name), "no engine recognised");
+        self.topology = Topology::unknown(
+            self.snapshot.pods.iter().map(Pod::name),
+            "no engine recognised",
+        );
     }
 
     pub(crate) fn report(&self) -> Report {
@@ -361,12 +435,18 @@ impl TestCluster {
 
     /// What the planner gets.
     pub(crate) fn facts(&self) -> Facts {
-        self.analysed().seen_from(&self.snapshot.workloads[0].meta.uid).unwrap().0
+        self.analysed()
+            .seen_from(&self.snapshot.workloads[0].meta.uid)
+            .unwrap()
+            .0
     }
 
     fn analysed(&self) -> AnalysedDatabase {
         let index = Index::new(&self.snapshot);
-        let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+        let criteria = Criteria {
+            max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+            engine: None,
+        };
         let database = DatabaseContext::new(&index, &[&self.snapshot.workloads[0]]);
         let recognised = Recognised {
             engine: self.engine.to_owned(),
@@ -378,13 +458,21 @@ impl TestCluster {
     }
 
     pub(crate) fn findings(&self, code: Code) -> Vec<MergedFinding> {
-        self.report().findings.into_iter().filter(|finding| finding.code == code).collect()
+        self.report()
+            .findings
+            .into_iter()
+            .filter(|finding| finding.code == code)
+            .collect()
     }
 
     /// The only finding with a code.
     pub(crate) fn finding(&self, code: Code) -> MergedFinding {
         let all = self.report().findings;
-        let mut found: Vec<_> = all.iter().filter(|finding| finding.code == code).cloned().collect();
+        let mut found: Vec<_> = all
+            .iter()
+            .filter(|finding| finding.code == code)
+            .cloned()
+            .collect();
         assert_eq!(found.len(), 1, "{code:?} once, in {all:#?}");
         found.remove(0)
     }
@@ -394,14 +482,23 @@ impl TestCluster {
     }
 
     pub(crate) fn messages(&self) -> Vec<String> {
-        self.report().findings.into_iter().map(|finding| finding.message.to_string()).collect()
+        self.report()
+            .findings
+            .into_iter()
+            .map(|finding| finding.message.to_string())
+            .collect()
     }
 
     pub(crate) fn row(&self, ordinal: u32) -> Row {
-        self.report().rows.into_iter().find(|row| row.ordinal == ordinal).unwrap()
+        self.report()
+            .rows
+            .into_iter()
+            .find(|row| row.ordinal == ordinal)
+            .unwrap()
     }
 
-    /// The SAFE answer for one ordinal, with the codes of its reasons: `yes`, `no primary`, `unknown lag`.
+    /// The SAFE answer for one ordinal, with the codes of its reasons: `yes`, `no primary`,
+    /// `unknown lag`.
     pub(crate) fn safe(&self, ordinal: u32) -> String {
         let (answer, holds) = match self.row(ordinal).safe {
             Safe::Yes => return "yes".to_owned(),

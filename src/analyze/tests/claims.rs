@@ -32,23 +32,42 @@ fn a_pending_pvc_shows_the_event_as_reason() {
         cluster.claim(2).phase = "Pending".to_owned();
         cluster.claim(2).volume = None;
         cluster.gap(Resource::Classes, "forbidden");
-        let event =
-            |severity, reason, message| mk_event("PersistentVolumeClaim", "data-db-2", severity, reason, message);
+        let event = |severity, reason, message| {
+            mk_event(
+                "PersistentVolumeClaim",
+                "data-db-2",
+                severity,
+                reason,
+                message,
+            )
+        };
         cluster.snapshot.events = vec![
             event("Warning", "ProvisioningFailed", "quota exceeded."),
             event("Normal", "ExternalProvisioning", "waiting"),
         ];
     });
     let finding = cluster.finding(Code::ClaimPending);
-    assert_eq!(finding.message.to_string(), "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)");
-    assert_eq!(commands(&finding), ["kubectl describe pvc data-db-2 -n shop"]);
+    assert_eq!(
+        finding.message.to_string(),
+        "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)"
+    );
+    assert_eq!(
+        commands(&finding),
+        ["kubectl describe pvc data-db-2 -n shop"]
+    );
 }
 
 #[test]
 fn a_pvc_that_waits_for_its_pod_is_a_note() {
     let cluster = TestCluster::with(|cluster| {
         cluster.claim(2).phase = "Pending".to_owned();
-        let event = mk_event("PersistentVolumeClaim", "data-db-2", "Normal", "WaitForFirstConsumer", "waiting");
+        let event = mk_event(
+            "PersistentVolumeClaim",
+            "data-db-2",
+            "Normal",
+            "WaitForFirstConsumer",
+            "waiting",
+        );
         cluster.snapshot.events = vec![event];
     });
     assert_eq!(cluster.finding(Code::ClaimPending).severity, Severity::Note);
@@ -72,7 +91,10 @@ fn a_lost_pvc_is_one_critical_finding() {
     let finding = cluster.finding(Code::ClaimLost);
     assert_eq!(
         (finding.severity, finding.message.to_string().as_str()),
-        (Severity::Critical, "pvc/data-db-1 is Lost: pv/pv-1 does not exist")
+        (
+            Severity::Critical,
+            "pvc/data-db-1 is Lost: pv/pv-1 does not exist"
+        )
     );
     assert!(!cluster.has_finding(Code::VolumeMissing));
 }
@@ -85,7 +107,11 @@ fn a_terminating_pvc_suggests_the_command_to_keep_its_volume() {
         finding.message.to_string(),
         "pvc/data-db-1 is terminating and will be deleted as soon as pod db-1 is deleted"
     );
-    assert!(next(&finding).unwrap().starts_with("kubectl patch pv pv-1 "));
+    assert!(
+        next(&finding)
+            .unwrap()
+            .starts_with("kubectl patch pv pv-1 ")
+    );
     assert_eq!(cluster.row(1).claims[0].phase, "Terminating");
 }
 
@@ -110,8 +136,9 @@ fn a_pvc_that_does_not_match_its_template_lists_every_difference() {
     });
     assert_eq!(
         cluster.finding(Code::ClaimDiffers).message.to_string(),
-        "pvc/data-db-1 does not match volumeClaimTemplate data: size is 10Gi, not 20Gi; StorageClass is slow, not \
-         fast; access modes are ReadWriteMany, not ReadWriteOnce; volume mode is Block, not Filesystem"
+        "pvc/data-db-1 does not match volumeClaimTemplate data: size is 10Gi, not 20Gi; \
+         StorageClass is slow, not fast; access modes are ReadWriteMany, not ReadWriteOnce; volume \
+         mode is Block, not Filesystem"
     );
 }
 
@@ -134,7 +161,8 @@ fn pvcs_with_the_same_difference_are_one_finding() {
     });
     assert_eq!(
         cluster.finding(Code::ClaimDiffers).message.to_string(),
-        "PVCs data-db-0, data-db-1 and data-db-2 do not match volumeClaimTemplate data: StorageClass is slow, not fast"
+        "PVCs data-db-0, data-db-1 and data-db-2 do not match volumeClaimTemplate data: \
+         StorageClass is slow, not fast"
     );
 }
 
@@ -142,7 +170,10 @@ fn pvcs_with_the_same_difference_are_one_finding() {
 fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
     let cluster = TestCluster::with(|cluster| {
         cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
-        cluster.snapshot.volumes.push(mk_volume("pv-3", "data-db-3", "node-2"));
+        cluster
+            .snapshot
+            .volumes
+            .push(mk_volume("pv-3", "data-db-3", "node-2"));
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
     assert_eq!(
@@ -150,24 +181,37 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
         "pvc/data-db-3 (20Gi, node-2) is orphaned: the StatefulSet has ordinals 0-2"
     );
     assert_eq!(commands(&finding), ["kubectl delete pvc data-db-3 -n shop"]);
-    assert_eq!(finding.why, "db-3 would start with this old data after a scale-up");
-    let action = "only if this data is not needed, delete the PVC and the data on its volume permanently";
+    assert_eq!(
+        finding.why,
+        "db-3 would start with this old data after a scale-up"
+    );
+    let action =
+        "only if this data is not needed, delete the PVC and the data on its volume permanently";
     assert_eq!(finding.options[0].action, action);
     let report = cluster.report();
     assert_eq!(report.orphaned_claims.len(), 1);
-    assert_eq!(report.orphaned_claims[0].node.as_ref().unwrap().as_str(), "node-2");
+    assert_eq!(
+        report.orphaned_claims[0].node.as_ref().unwrap().as_str(),
+        "node-2"
+    );
 }
 
 #[test]
 fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_replicated() {
-    let orphaned = |cluster: &mut TestCluster| cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
+    let orphaned =
+        |cluster: &mut TestCluster| cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
     let cases: [(&str, Change); 4] = [
         ("no roles", TestCluster::without_roles),
         ("a member is down", |cluster| cluster.not_ready(2)),
         ("it was the primary", |cluster| {
-            cluster.snapshot.services.push(mk_service("db-rw", &[("statefulset.kubernetes.io/pod-name", "db-3")]));
+            cluster.snapshot.services.push(mk_service(
+                "db-rw",
+                &[("statefulset.kubernetes.io/pod-name", "db-3")],
+            ));
         }),
-        ("a PVC with other labels", |cluster| cluster.snapshot.claims[3].meta.labels.clear()),
+        ("a PVC with other labels", |cluster| {
+            cluster.snapshot.claims[3].meta.labels.clear()
+        }),
     ];
     for (case, change) in cases {
         let mut cluster = TestCluster::with(orphaned);
@@ -183,15 +227,22 @@ fn a_primary_that_was_scaled_away_is_brought_back() {
         cluster.member(0).role = Known::Value(Role::Replica);
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
-    assert!(finding.why.starts_with("db-3 may have been the primary"), "{}", finding.why);
-    assert_eq!(commands(&cluster.finding(Code::ScaledAway))[0], "kubectl scale statefulset db --replicas 4 -n shop");
+    assert!(
+        finding.why.starts_with("db-3 may have been the primary"),
+        "{}",
+        finding.why
+    );
+    assert_eq!(
+        commands(&cluster.finding(Code::ScaledAway))[0],
+        "kubectl scale statefulset db --replicas 4 -n shop"
+    );
 }
 
 #[test]
 fn pvcs_in_use_or_of_another_statefulset_are_not_orphaned() {
     let of_another_set = TestCluster::with(|cluster| {
-        // The PVCs of StatefulSet `db-x` with template `data` are named like those of StatefulSet `x` with template
-        // `data-db`.
+        // The PVCs of StatefulSet `db-x` with template `data` are named like those of StatefulSet
+        // `x` with template `data-db`.
         cluster.set().meta.name = "x".to_owned();
         cluster.set().claim_templates[0].name = "data-db".to_owned();
         cluster.set().replicas = 0;
@@ -203,7 +254,14 @@ fn pvcs_in_use_or_of_another_statefulset_are_not_orphaned() {
     let in_use = TestCluster::with(|cluster| {
         cluster.set().replicas = 2;
     });
-    assert_eq!(in_use.report().orphaned_claims[0].used_by.as_ref().unwrap().as_str(), "db-2");
+    assert_eq!(
+        in_use.report().orphaned_claims[0]
+            .used_by
+            .as_ref()
+            .unwrap()
+            .as_str(),
+        "db-2"
+    );
     assert!(!in_use.has_finding(Code::ClaimsOrphaned));
 }
 
@@ -225,23 +283,36 @@ fn a_pending_expansion_is_a_note_and_a_failed_one_a_warning() {
     let finding = growing.finding(Code::ResizePending);
     assert_eq!(
         (finding.severity, finding.message.to_string().as_str()),
-        (Severity::Note, "pvc/data-db-0 has 20Gi of the requested 40Gi")
+        (
+            Severity::Note,
+            "pvc/data-db-0 has 20Gi of the requested 40Gi"
+        )
     );
     let rigid = TestCluster::with(|cluster| {
         cluster.claim(0).requested_bytes = Some(40 * GIB);
-        cluster.snapshot.classes = vec![StorageClass { meta: meta("fast"), ..StorageClass::default() }];
+        cluster.snapshot.classes = vec![StorageClass {
+            meta: meta("fast"),
+            ..StorageClass::default()
+        }];
     });
-    assert_eq!(rigid.finding(Code::ResizePending).severity, Severity::Warning);
+    assert_eq!(
+        rigid.finding(Code::ResizePending).severity,
+        Severity::Warning
+    );
     let waiting = TestCluster::with(|cluster| {
         cluster.claim(0).conditions = vec![condition("FileSystemResizePending", "True", "", "")];
     });
-    assert_eq!(waiting.finding(Code::ResizePending).severity, Severity::Warning);
+    assert_eq!(
+        waiting.finding(Code::ResizePending).severity,
+        Severity::Warning
+    );
 }
 
 #[test]
 fn a_finished_resize_is_not_reported() {
-    let cluster =
-        TestCluster::with(|cluster| cluster.claim(0).conditions = vec![condition("Resizing", "False", "", "")]);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.claim(0).conditions = vec![condition("Resizing", "False", "", "")]
+    });
     assert!(!cluster.has_finding(Code::ResizePending));
 }
 
@@ -262,6 +333,9 @@ fn a_pending_pvc_is_the_reason_of_its_pending_pod() {
         )];
     });
     let finding = cluster.finding(Code::PodPending);
-    assert_eq!(finding.message.to_string(), "pod/db-2 has been pending for 24h: pvc/data-db-2 is pending");
+    assert_eq!(
+        finding.message.to_string(),
+        "pod/db-2 has been pending for 24h: pvc/data-db-2 is pending"
+    );
     assert!(cluster.has_finding(Code::ClaimPending));
 }

@@ -1,13 +1,23 @@
 use super::build::*;
 use crate::analyze::facts::PodState;
-use crate::model::{Code, ContainerState, End, OwnerReference, Phase, PodManagement, Resource, Severity};
+use crate::model::{
+    Code, ContainerState, End, OwnerReference, Phase, PodManagement, Resource, Severity,
+};
 
 fn waiting(reason: &str, message: &str) -> Phase {
-    Phase::Waiting { reason: reason.to_owned(), message: message.to_owned() }
+    Phase::Waiting {
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+    }
 }
 
 fn end(exit_code: i32, reason: &str, seconds_ago: i64) -> End {
-    End { exit_code, reason: reason.to_owned(), at: ago(seconds_ago), ..End::default() }
+    End {
+        exit_code,
+        reason: reason.to_owned(),
+        at: ago(seconds_ago),
+        ..End::default()
+    }
 }
 
 fn unscheduled(cluster: &mut TestCluster, ordinal: usize, message: &str) {
@@ -21,7 +31,8 @@ fn unscheduled(cluster: &mut TestCluster, ordinal: usize, message: &str) {
 #[test]
 fn a_pending_pod_shows_the_schedulers_reason() {
     let cluster = TestCluster::with(|cluster| {
-        let message = "0/3 nodes are available: 3 Insufficient memory. preemption: 0/3 nodes are available.";
+        let message =
+            "0/3 nodes are available: 3 Insufficient memory. preemption: 0/3 nodes are available.";
         unscheduled(cluster, 2, message);
         cluster.pod(2).meta.created = ago(300);
     });
@@ -30,7 +41,13 @@ fn a_pending_pod_shows_the_schedulers_reason() {
         finding.message.to_string(),
         "pod/db-2 fits on no node: volume pinned to node/node-3; node-3: too little free memory"
     );
-    assert!(finding.options.iter().all(|option| !option.action.contains("add a node")), "{finding:?}");
+    assert!(
+        finding
+            .options
+            .iter()
+            .all(|option| !option.action.contains("add a node")),
+        "{finding:?}"
+    );
 }
 
 #[test]
@@ -51,7 +68,8 @@ fn a_failed_image_pull_shows_the_kubelets_reason() {
     let cluster = TestCluster::with(|cluster| {
         cluster.pod(2).phase = "Pending".to_owned();
         cluster.pod(2).conditions = vec![condition("Ready", "False", "", "")];
-        cluster.pod(2).container_states[0].now = waiting("ImagePullBackOff", "Back-off pulling image \"x\"");
+        cluster.pod(2).container_states[0].now =
+            waiting("ImagePullBackOff", "Back-off pulling image \"x\"");
     });
     let why = "container postgres: ImagePullBackOff: Back-off pulling image \"x\"";
     assert_eq!(cluster.row(2).state, PodState::Pending(why.to_owned()));
@@ -67,7 +85,10 @@ fn a_new_pod_may_be_pending() {
         cluster.pod(2).meta.created = ago(5);
     });
     assert!(!cluster.has_finding(Code::PodPending));
-    assert_eq!(cluster.row(2).state, PodState::Pending("containers are being created".to_owned()));
+    assert_eq!(
+        cluster.row(2).state,
+        PodState::Pending("containers are being created".to_owned())
+    );
 }
 
 #[test]
@@ -83,14 +104,20 @@ fn a_running_init_container_is_named() {
         };
         cluster.pod(2).container_states.insert(0, init);
     });
-    assert_eq!(cluster.row(2).state, PodState::Pending("running init container clone".to_owned()));
+    assert_eq!(
+        cluster.row(2).state,
+        PodState::Pending("running init container clone".to_owned())
+    );
 }
 
 #[test]
 fn a_pod_that_is_not_ready_shows_duration_and_reason() {
     let mut cluster = TestCluster::with(|cluster| cluster.not_ready(1));
     let predicate = cluster.finding(Code::PodNotReady).message.predicate;
-    assert_eq!(predicate, "fails its readiness probe although the server works");
+    assert_eq!(
+        predicate,
+        "fails its readiness probe although the server works"
+    );
     cluster.member(1).role = crate::model::Known::unknown("not queried");
     cluster.member(1).receiving = None;
     assert_eq!(
@@ -110,8 +137,14 @@ fn pods_of_a_failed_node_are_one_finding() {
         cluster.node_down(0);
     });
     let finding = cluster.finding(Code::PodNotReady);
-    assert_eq!(finding.message.to_string(), "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady");
-    assert_eq!(finding.caused_by, [cluster.finding(Code::NodeNotReady).reference()]);
+    assert_eq!(
+        finding.message.to_string(),
+        "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady"
+    );
+    assert_eq!(
+        finding.caused_by,
+        [cluster.finding(Code::NodeNotReady).reference()]
+    );
 }
 
 #[test]
@@ -125,7 +158,8 @@ fn an_evicted_pod_has_terminated() {
     });
     assert_eq!(
         cluster.finding(Code::PodNotReady).message.to_string(),
-        "pod/db-1 was evicted by the kubelet: Evicted: The node was low on resource: ephemeral-storage"
+        "pod/db-1 was evicted by the kubelet: Evicted: The node was low on resource: \
+         ephemeral-storage"
     );
 }
 
@@ -142,7 +176,10 @@ fn a_pod_on_a_failed_node_is_stuck_terminating_after_its_grace_period() {
     );
     assert_eq!(finding.severity, Severity::Critical);
     let node = cluster.finding(Code::NodeNotReady);
-    assert_eq!((node.severity, finding.caused_by), (Severity::Critical, vec![node.reference()]));
+    assert_eq!(
+        (node.severity, finding.caused_by),
+        (Severity::Critical, vec![node.reference()])
+    );
     assert_eq!(commands(&node)[0], "kubectl describe node node-1");
 }
 
@@ -153,7 +190,10 @@ fn a_finalizer_that_blocks_a_deletion_is_named() {
         cluster.pod(0).meta.finalizers = vec!["example.com/backup".to_owned()];
     });
     assert_eq!(
-        cluster.finding(Code::PodStuckTerminating).message.to_string(),
+        cluster
+            .finding(Code::PodStuckTerminating)
+            .message
+            .to_string(),
         "pod/db-0 has been stuck terminating for 4m; finalizer example.com/backup is set"
     );
 }
@@ -164,7 +204,13 @@ fn a_terminating_pod_of_a_deleted_node_is_critical() {
         cluster.pod(0).meta.deleting = ago(240);
         cluster.snapshot.nodes.remove(0);
     });
-    assert!(cluster.finding(Code::PodStuckTerminating).message.to_string().contains("node/node-1 does not exist"));
+    assert!(
+        cluster
+            .finding(Code::PodStuckTerminating)
+            .message
+            .to_string()
+            .contains("node/node-1 does not exist")
+    );
 }
 
 #[test]
@@ -179,16 +225,23 @@ fn a_crash_loop_shows_the_last_exit_code_and_its_meaning() {
     let cluster = TestCluster::with(|cluster| {
         cluster.not_ready(1);
         let state = &mut cluster.pod(1).container_states[0];
-        state.now = waiting("CrashLoopBackOff", "back-off 5m0s restarting failed container");
+        state.now = waiting(
+            "CrashLoopBackOff",
+            "back-off 5m0s restarting failed container",
+        );
         state.restarts = 7;
         state.last_end = Some(end(137, "OOMKilled", 90));
     });
     let finding = cluster.finding(Code::PodRestarting);
     assert_eq!(
         finding.message.to_string(),
-        "pod/db-1 runs out of memory: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s ago"
+        "pod/db-1 runs out of memory: container postgres restarted 7 times, last exit code 137 \
+         (OOMKilled), 90s ago"
     );
-    assert_eq!(finding.why, "", "it has no memory limit that it could exceed");
+    assert_eq!(
+        finding.why, "",
+        "it has no memory limit that it could exceed"
+    );
     assert!(!cluster.has_finding(Code::PodNotReady));
     let why = "container postgres: CrashLoopBackOff, exit code 137 (OOMKilled)";
     assert_eq!(cluster.row(1).state, PodState::NotReady(why.to_owned()));
@@ -214,14 +267,18 @@ fn a_pod_of_another_controller_with_an_ordinals_name_is_reported() {
         cluster.pod(1).meta.owners[0] = owner("ReplicaSet", "web");
     });
     let finding = cluster.finding(Code::PodNotOwned);
-    assert_eq!(finding.message.to_string(), "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web");
+    assert_eq!(
+        finding.message.to_string(),
+        "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web"
+    );
     assert_eq!(cluster.row(1).state, PodState::Missing);
     assert!(!cluster.has_finding(Code::PodMissing));
 }
 
 #[test]
 fn a_pod_of_an_earlier_statefulset_of_the_same_name_is_reported() {
-    let cluster = TestCluster::with(|cluster| cluster.pod(1).meta.owners[0].uid = "uid-before".into());
+    let cluster =
+        TestCluster::with(|cluster| cluster.pod(1).meta.owners[0].uid = "uid-before".into());
     assert!(cluster.has_finding(Code::PodNotOwned));
 }
 
@@ -230,7 +287,10 @@ fn without_uids_pods_are_matched_by_owner_name() {
     let cluster = TestCluster::with(|cluster| {
         cluster.set().meta.uid = "".into();
         for pod in &mut cluster.snapshot.pods {
-            pod.meta.owners = vec![OwnerReference { uid: "".into(), ..owner("StatefulSet", "db") }];
+            pod.meta.owners = vec![OwnerReference {
+                uid: "".into(),
+                ..owner("StatefulSet", "db")
+            }];
         }
     });
     assert_eq!(cluster.report().head.ready, Some(3));
@@ -240,10 +300,17 @@ fn without_uids_pods_are_matched_by_owner_name() {
 fn a_missing_pod_shows_why_it_cannot_be_created() {
     let cluster = TestCluster::with(|cluster| {
         cluster.remove_pod(1);
-        let message = "create Pod db-1 in StatefulSet db failed error: pods \"db-1\" is forbidden: exceeded quota";
+        let message = "create Pod db-1 in StatefulSet db failed error: pods \"db-1\" is forbidden: \
+                       exceeded quota";
         cluster.snapshot.events = vec![
             mk_event("StatefulSet", "db", "Warning", "FailedCreate", message),
-            mk_event("StatefulSet", "db", "Warning", "FailedCreate", "create Pod db-11 failed error: something else"),
+            mk_event(
+                "StatefulSet",
+                "db",
+                "Warning",
+                "FailedCreate",
+                "create Pod db-11 failed error: something else",
+            ),
         ];
     });
     assert_eq!(
@@ -267,7 +334,10 @@ fn missing_pods_that_wait_for_a_lower_ordinal_are_one_finding() {
         cluster.set().pod_management = PodManagement::Parallel;
         cluster.not_ready(2);
     });
-    assert_eq!(parallel.finding(Code::PodMissing).message.to_string(), "pods db-3 and db-4 do not exist");
+    assert_eq!(
+        parallel.finding(Code::PodMissing).message.to_string(),
+        "pods db-3 and db-4 do not exist"
+    );
 }
 
 #[test]
@@ -278,7 +348,8 @@ fn a_missing_pod_waits_for_its_terminating_pvc() {
     });
     assert_eq!(
         cluster.finding(Code::PodMissing).message.to_string(),
-        "pod/db-1 does not exist: it is created after pvc/data-db-1, which is terminating, is deleted"
+        "pod/db-1 does not exist: it is created after pvc/data-db-1, which is terminating, is \
+         deleted"
     );
 }
 
@@ -290,8 +361,14 @@ fn unreadable_pods_are_not_reported_as_missing() {
         cluster.gap(Resource::Pods, "not in the file");
     });
     assert!(!cluster.has_finding(Code::PodMissing));
-    assert_eq!(cluster.row(0).state, PodState::Unknown("not in the file".to_owned()));
-    assert_eq!(cluster.report().head.verdict.to_string(), "pods unknown (not in the file)");
+    assert_eq!(
+        cluster.row(0).state,
+        PodState::Unknown("not in the file".to_owned())
+    );
+    assert_eq!(
+        cluster.report().head.verdict.to_string(),
+        "pods unknown (not in the file)"
+    );
 }
 
 #[test]
@@ -300,14 +377,20 @@ fn ordinals_start_at_the_first_ordinal() {
         cluster.set().first_ordinal = 1;
         cluster.set().replicas = 2;
     });
-    let rows: Vec<_> = cluster.report().rows.iter().map(|row| (row.ordinal, row.wanted)).collect();
+    let rows: Vec<_> = cluster
+        .report()
+        .rows
+        .iter()
+        .map(|row| (row.ordinal, row.wanted))
+        .collect();
     assert_eq!(rows, [(0, false), (1, true), (2, true)]);
     assert!(!cluster.has_finding(Code::PodMissing));
 }
 
 #[test]
 fn a_log_that_cannot_be_read_matters_only_to_a_database_with_a_problem() {
-    let mut cluster = TestCluster::with(|cluster| cluster.gap(Resource::Logs, "pods \"other-1\" not found"));
+    let mut cluster =
+        TestCluster::with(|cluster| cluster.gap(Resource::Logs, "pods \"other-1\" not found"));
     assert!(!cluster.has_finding(Code::NotRead));
     cluster.not_ready(1);
     assert!(cluster.has_finding(Code::NotRead));

@@ -1,6 +1,7 @@
 use super::build::*;
 use crate::model::{
-    Answer, Code, Finding, Known, Member, ProbeOutput, Resource, Role, Severity, Slot, Subject, SyncRule, Topology,
+    Answer, Code, Finding, Known, Member, ProbeOutput, Resource, Role, Severity, Slot, Subject,
+    SyncRule, Topology,
 };
 
 fn slot(pod: &str, active: bool, retained: u64) -> Slot {
@@ -34,8 +35,14 @@ fn two_writable_members_are_two_primaries() {
         cluster.member(1).timeline = Some(5);
     });
     let finding = cluster.finding(Code::TwoPrimaries);
-    assert_eq!(finding.message.to_string(), "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)");
-    assert_eq!(cluster.report().head.verdict.to_string(), "TWO PRIMARIES; no pod is safe to stop");
+    assert_eq!(
+        finding.message.to_string(),
+        "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)"
+    );
+    assert_eq!(
+        cluster.report().head.verdict.to_string(),
+        "TWO PRIMARIES; no pod is safe to stop"
+    );
     assert!(!TestCluster::healthy().has_finding(Code::TwoPrimaries));
 }
 
@@ -48,8 +55,14 @@ fn replicas_without_a_primary_are_critical() {
         }
     });
     let finding = cluster.finding(Code::NoPrimary);
-    assert_eq!(finding.message.to_string(), "statefulset/db has no primary: none of its 3 members accepts writes");
-    assert_eq!(cluster.report().head.verdict.to_string(), "NO PRIMARY; no pod is safe to stop");
+    assert_eq!(
+        finding.message.to_string(),
+        "statefulset/db has no primary: none of its 3 members accepts writes"
+    );
+    assert_eq!(
+        cluster.report().head.verdict.to_string(),
+        "NO PRIMARY; no pod is safe to stop"
+    );
     assert_eq!(cluster.report().head.primaries, Known::Value(Vec::new()));
     assert!(!cluster.has_finding(Code::ReplicaDisconnected));
 }
@@ -67,14 +80,21 @@ fn a_member_with_an_unknown_role_may_be_the_primary() {
     let finding = unreported(false).finding(Code::NoPrimary);
     assert_eq!(
         (finding.severity, finding.message.to_string().as_str()),
-        (Severity::Critical, "statefulset/db has no known primary: the role of db-0 is unknown (no answer within 5s)")
+        (
+            Severity::Critical,
+            "statefulset/db has no known primary: the role of db-0 is unknown (no answer within 5s)"
+        )
     );
-    assert_eq!(unreported(true).finding(Code::NoPrimary).severity, Severity::Warning);
+    assert_eq!(
+        unreported(true).finding(Code::NoPrimary).severity,
+        Severity::Warning
+    );
 }
 
 #[test]
 fn a_standby_leader_or_unknown_roles_are_not_reported_as_no_primary() {
-    let standby = TestCluster::with(|cluster| cluster.member(0).role = Known::Value(Role::StandbyLeader));
+    let standby =
+        TestCluster::with(|cluster| cluster.member(0).role = Known::Value(Role::StandbyLeader));
     assert!(!standby.has_finding(Code::NoPrimary));
     assert!(!TestCluster::with(TestCluster::without_roles).has_finding(Code::NoPrimary));
 }
@@ -86,23 +106,40 @@ fn a_replica_that_receives_no_changes_is_disconnected() {
         cluster.member(1).replication = Some("in archive recovery".to_owned());
     });
     assert_eq!(
-        cluster.finding(Code::ReplicaDisconnected).message.to_string(),
+        cluster
+            .finding(Code::ReplicaDisconnected)
+            .message
+            .to_string(),
         "pod/db-1 receives no changes (in archive recovery)"
     );
-    let unknown = TestCluster::with(|cluster| cluster.member(1).receiving = Some(Known::unknown("not said")));
+    let unknown =
+        TestCluster::with(|cluster| cluster.member(1).receiving = Some(Known::unknown("not said")));
     assert!(!unknown.has_finding(Code::ReplicaDisconnected));
 }
 
 #[test]
 fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
     let newer = TestCluster::with(|cluster| cluster.member(1).timeline = Some(5));
-    assert_eq!(newer.finding(Code::TimelineDiverged).message.to_string(), "pod/db-1 is on timeline 5, db-0 is on 4");
+    assert_eq!(
+        newer.finding(Code::TimelineDiverged).message.to_string(),
+        "pod/db-1 is on timeline 5, db-0 is on 4"
+    );
     let older = TestCluster::with(|cluster| {
         cluster.member(1).timeline = Some(3);
         cluster.member(1).receiving = Some(Known::Value(false));
     });
-    assert!(newer.finding(Code::TimelineDiverged).why.starts_with("it must be rewound"));
-    assert!(older.finding(Code::TimelineDiverged).why.starts_with("it may only be behind"));
+    assert!(
+        newer
+            .finding(Code::TimelineDiverged)
+            .why
+            .starts_with("it must be rewound")
+    );
+    assert!(
+        older
+            .finding(Code::TimelineDiverged)
+            .why
+            .starts_with("it may only be behind")
+    );
     assert!(!older.has_finding(Code::ReplicaDisconnected));
     let foreign = TestCluster::with(|cluster| cluster.member(1).system_id = Some("99".to_owned()));
     assert_eq!(
@@ -137,7 +174,10 @@ fn lag_is_reported_only_above_the_limit() {
         cluster.finding(Code::LagHigh).message.to_string(),
         "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)"
     );
-    assert!(!TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 16 << 20)).has_finding(Code::LagHigh));
+    assert!(
+        !TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 16 << 20))
+            .has_finding(Code::LagHigh)
+    );
     let unknown = TestCluster::with(|cluster| cluster.member(2).lag = None);
     assert!(!unknown.has_finding(Code::LagHigh));
 }
@@ -145,7 +185,10 @@ fn lag_is_reported_only_above_the_limit() {
 #[test]
 fn paused_replay_is_reported() {
     let cluster = TestCluster::with(|cluster| cluster.member(2).replay_paused = true);
-    assert_eq!(cluster.finding(Code::ReplayPaused).message.to_string(), "pod/db-2 has replay paused");
+    assert_eq!(
+        cluster.finding(Code::ReplayPaused).message.to_string(),
+        "pod/db-2 has replay paused"
+    );
     assert!(!TestCluster::healthy().has_finding(Code::ReplayPaused));
 }
 
@@ -154,13 +197,20 @@ fn too_few_synchronous_standbys_are_critical() {
     let rule = |confirming| {
         TestCluster::with(|cluster| {
             let setting = "ANY 2 (db_1, db_2)".to_owned();
-            cluster.topology.sync = Some(SyncRule { setting, wanted: 2, confirming });
+            cluster.topology.sync = Some(SyncRule {
+                setting,
+                wanted: 2,
+                confirming,
+            });
         })
     };
     let finding = rule(Known::Value(1)).finding(Code::SyncStandbyMissing);
     assert_eq!(
         (finding.severity, finding.message.to_string().as_str()),
-        (Severity::Critical, "statefulset/db has 1 of 2 synchronous replicas (ANY 2 (db_1, db_2))")
+        (
+            Severity::Critical,
+            "statefulset/db has 1 of 2 synchronous replicas (ANY 2 (db_1, db_2))"
+        )
     );
     assert!(!rule(Known::Value(2)).has_finding(Code::SyncStandbyMissing));
     assert!(!rule(Known::unknown("not said")).has_finding(Code::SyncStandbyMissing));
@@ -172,31 +222,58 @@ fn an_inactive_slot_retains_wal() {
     let finding = with(slot("db-0", false, 2 * GIB)).finding(Code::SlotInactive);
     assert_eq!(
         (finding.severity, finding.message.to_string().as_str()),
-        (Severity::Warning, "pod/db-0 retains 2Gi of WAL for inactive replication slot old")
+        (
+            Severity::Warning,
+            "pod/db-0 retains 2Gi of WAL for inactive replication slot old"
+        )
     );
-    assert_eq!(with(slot("db-0", false, 10 * GIB)).finding(Code::SlotInactive).severity, Severity::Critical);
+    assert_eq!(
+        with(slot("db-0", false, 10 * GIB))
+            .finding(Code::SlotInactive)
+            .severity,
+        Severity::Critical
+    );
     assert!(!with(slot("db-0", true, 10 * GIB)).has_finding(Code::SlotInactive));
     assert!(!with(slot("db-1", false, 1024)).has_finding(Code::SlotInactive));
     let two = TestCluster::with(|cluster| {
-        cluster.topology.slots =
-            vec![slot("db-0", false, GIB), Slot { name: "new".to_owned(), ..slot("db-0", false, 2 * GIB) }];
+        cluster.topology.slots = vec![
+            slot("db-0", false, GIB),
+            Slot {
+                name: "new".to_owned(),
+                ..slot("db-0", false, 2 * GIB)
+            },
+        ];
     });
     let reported = two.findings(Code::SlotInactive);
     assert_eq!(reported.len(), 1);
     assert_eq!(
         reported[0].message.to_string(),
-        "pod/db-0 retains WAL for inactive slots: replication slot old (1Gi) and replication slot new (2Gi)"
+        "pod/db-0 retains WAL for inactive slots: replication slot old (1Gi) and replication slot \
+         new (2Gi)"
     );
-    assert_eq!(with(slot("db-0", false, 96)).finding(Code::SlotInactive).severity, Severity::Note);
-    let limited = with(Slot { spare_bytes: Some(GIB), ..slot("db-0", false, 10 * GIB) }).finding(Code::SlotInactive);
+    assert_eq!(
+        with(slot("db-0", false, 96))
+            .finding(Code::SlotInactive)
+            .severity,
+        Severity::Note
+    );
+    let limited = with(Slot {
+        spare_bytes: Some(GIB),
+        ..slot("db-0", false, 10 * GIB)
+    })
+    .finding(Code::SlotInactive);
     assert_eq!(
         (limited.severity, limited.why.as_str()),
         (
             Severity::Warning,
-            "after 1Gi more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
+            "after 1Gi more WAL the slot is invalidated and its replica or subscriber must be \
+             re-cloned"
         )
     );
-    let lost = with(Slot { state: Some("lost".to_owned()), ..slot("db-0", false, 0) });
+    let lost = with(Slot {
+        state: Some("lost".to_owned()),
+        ..slot("db-0", false, 0)
+    });
     assert_eq!(
         lost.finding(Code::SlotInactive).message.to_string(),
         "pod/db-0 has replication slot old, which was invalidated (wal_status lost)"
@@ -205,10 +282,14 @@ fn an_inactive_slot_retains_wal() {
 
 #[test]
 fn members_without_pod_and_pods_without_member_are_reported() {
-    let non_member =
-        TestCluster::with(|cluster| cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]));
+    let non_member = TestCluster::with(|cluster| {
+        cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()])
+    });
     assert_eq!(
-        non_member.finding(Code::MemberWithoutPod).message.to_string(),
+        non_member
+            .finding(Code::MemberWithoutPod)
+            .message
+            .to_string(),
         "statefulset/db has member db-9, which has no pod"
     );
     let unknown = TestCluster::with(|cluster| drop(cluster.topology.members.remove(2)));
@@ -223,21 +304,38 @@ fn members_without_pod_and_pods_without_member_are_reported() {
 #[test]
 fn a_service_or_label_for_writes_must_not_select_a_replica() {
     let mislabelled = |cluster: &mut TestCluster| {
-        cluster.pod(1).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
+        cluster
+            .pod(1)
+            .meta
+            .labels
+            .insert("example.com/role".to_owned(), "primary".to_owned());
     };
     let finding = TestCluster::with(mislabelled).finding(Code::WritesToReplica);
-    assert_eq!(finding.message.to_string(), "pod/db-1 is labelled example.com/role=primary despite being a replica");
+    assert_eq!(
+        finding.message.to_string(),
+        "pod/db-1 is labelled example.com/role=primary despite being a replica"
+    );
     let with_service = TestCluster::with(|cluster| {
         mislabelled(cluster);
         let selector = [("app", "db"), ("example.com/role", "primary")];
-        cluster.snapshot.services.push(mk_service("db-rw", &selector));
+        cluster
+            .snapshot
+            .services
+            .push(mk_service("db-rw", &selector));
     });
     assert_eq!(
-        with_service.finding(Code::WritesToReplica).message.to_string(),
+        with_service
+            .finding(Code::WritesToReplica)
+            .message
+            .to_string(),
         "service/db-rw sends writes to db-1, which is a replica"
     );
     let right = TestCluster::with(|cluster| {
-        cluster.pod(0).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
+        cluster
+            .pod(0)
+            .meta
+            .labels
+            .insert("example.com/role".to_owned(), "primary".to_owned());
     });
     assert!(!right.has_finding(Code::WritesToReplica));
 }
@@ -265,12 +363,20 @@ fn a_service_for_writes_that_selects_one_pod_must_select_the_primary() {
 #[test]
 fn members_that_do_not_respond_are_one_finding_per_reason() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "no answer");
+        cluster.topology =
+            Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "no answer");
         let why = "no answer within 5s";
-        cluster.snapshot.probes = vec![failed("db-0", why), failed("db-1", why), failed("db-2", "psql: not found")];
+        cluster.snapshot.probes = vec![
+            failed("db-0", why),
+            failed("db-1", why),
+            failed("db-2", "psql: not found"),
+        ];
     });
-    let messages: Vec<_> =
-        cluster.findings(Code::ProbeFailed).into_iter().map(|finding| finding.message.to_string()).collect();
+    let messages: Vec<_> = cluster
+        .findings(Code::ProbeFailed)
+        .into_iter()
+        .map(|finding| finding.message.to_string())
+        .collect();
     assert_eq!(
         messages,
         [
@@ -283,11 +389,15 @@ fn members_that_do_not_respond_are_one_finding_per_reason() {
 #[test]
 fn members_that_were_not_queried_are_not_reported_as_failed() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "not asked");
+        cluster.topology =
+            Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "not asked");
         cluster.gap(Resource::Probes, "not asked (--no-probe)");
     });
     assert!(!cluster.has_finding(Code::ProbeFailed));
-    assert_eq!(cluster.finding(Code::NotRead).message.to_string(), "roles unknown (not asked (--no-probe))");
+    assert_eq!(
+        cluster.finding(Code::NotRead).message.to_string(),
+        "roles unknown (not asked (--no-probe))"
+    );
     assert!(!TestCluster::with(TestCluster::without_roles).has_finding(Code::ProbeFailed));
 }
 
@@ -304,9 +414,16 @@ fn the_output_of_an_earlier_pod_is_ignored() {
 #[test]
 fn findings_of_the_engine_are_included() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology.findings =
-            vec![Finding::new(Severity::Warning, Code::FailoverPaused, Subject::Set("db".into()), "is paused")];
+        cluster.topology.findings = vec![Finding::new(
+            Severity::Warning,
+            Code::FailoverPaused,
+            Subject::Set("db".into()),
+            "is paused",
+        )];
     });
-    assert_eq!(cluster.finding(Code::FailoverPaused).message.to_string(), "statefulset/db is paused");
+    assert_eq!(
+        cluster.finding(Code::FailoverPaused).message.to_string(),
+        "statefulset/db is paused"
+    );
     assert!(!TestCluster::healthy().has_finding(Code::FailoverPaused));
 }

@@ -7,7 +7,10 @@ use crate::engines::ENGINE_ANNOTATION;
 use crate::model::{Code, Finding, Known, PodName, Resource, Sessions, Snapshot};
 
 fn criteria() -> Criteria {
-    Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None }
+    Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: None,
+    }
 }
 
 #[test]
@@ -15,10 +18,23 @@ fn a_healthy_cluster_has_no_findings() {
     let report = TestCluster::healthy().report();
     assert_eq!(report.findings, []);
     assert_eq!(report.orphaned_claims, []);
-    assert_eq!(report.head.verdict.to_string(), "safe to stop: db-1 or db-2, one at a time");
-    assert_eq!(report.head.primaries, Known::Value(vec![PodName::from("db-0")]));
+    assert_eq!(
+        report.head.verdict.to_string(),
+        "safe to stop: db-1 or db-2, one at a time"
+    );
+    assert_eq!(
+        report.head.primaries,
+        Known::Value(vec![PodName::from("db-0")])
+    );
     assert_eq!(report.head.timeline, Some(4));
-    assert_eq!(report.head.sessions, Known::Value(Sessions { active: 3, idle: 9, ..Sessions::default() }));
+    assert_eq!(
+        report.head.sessions,
+        Known::Value(Sessions {
+            active: 3,
+            idle: 9,
+            ..Sessions::default()
+        })
+    );
     assert_eq!(report.head.pinned_to_nodes, Known::Value(true));
     assert_eq!(report.head.classes, ["fast"]);
     assert_eq!(report.rows[1].zone.as_deref(), Some("b"));
@@ -27,16 +43,33 @@ fn a_healthy_cluster_has_no_findings() {
 
 #[test]
 fn the_planner_gets_one_finding_for_each_object() {
-    let cluster = TestCluster::with(|cluster| (1..3).for_each(|at| cluster.member(at).replay_paused = true));
-    assert_eq!(cluster.messages(), ["pods db-1 and db-2 have replay paused"]);
-    let messages: Vec<String> = cluster.facts().findings.iter().map(Finding::message).collect();
-    assert_eq!(messages, ["pod/db-1 has replay paused", "pod/db-2 has replay paused"]);
+    let cluster =
+        TestCluster::with(|cluster| (1..3).for_each(|at| cluster.member(at).replay_paused = true));
+    assert_eq!(
+        cluster.messages(),
+        ["pods db-1 and db-2 have replay paused"]
+    );
+    let messages: Vec<String> = cluster
+        .facts()
+        .findings
+        .iter()
+        .map(Finding::message)
+        .collect();
+    assert_eq!(
+        messages,
+        ["pod/db-1 has replay paused", "pod/db-2 has replay paused"]
+    );
 }
 
 #[test]
 fn a_database_is_healthy_only_without_warnings_and_unknown_values() {
     assert!(TestCluster::healthy().report().is_healthy());
-    assert!(TestCluster::with(|cluster| cluster.snapshot.pdbs.clear()).report().is_healthy(), "only a note");
+    assert!(
+        TestCluster::with(|cluster| cluster.snapshot.pdbs.clear())
+            .report()
+            .is_healthy(),
+        "only a note"
+    );
     let changes: [Change; 6] = [
         |cluster| cluster.node_down(1),
         |cluster| cluster.not_ready(2),
@@ -46,7 +79,10 @@ fn a_database_is_healthy_only_without_warnings_and_unknown_values() {
         TestCluster::without_roles,
     ];
     for (at, change) in changes.into_iter().enumerate() {
-        assert!(!TestCluster::with(change).report().is_healthy(), "change {at}");
+        assert!(
+            !TestCluster::with(change).report().is_healthy(),
+            "change {at}"
+        );
     }
 }
 
@@ -55,7 +91,8 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
     let cluster = TestCluster::with(|cluster| {
         let snapshot = &mut cluster.snapshot;
         (snapshot.claims, snapshot.volumes, snapshot.nodes) = (Vec::new(), Vec::new(), Vec::new());
-        (snapshot.pdbs, snapshot.services, snapshot.endpoints) = (Vec::new(), Vec::new(), Vec::new());
+        (snapshot.pdbs, snapshot.services, snapshot.endpoints) =
+            (Vec::new(), Vec::new(), Vec::new());
         for resource in [
             Resource::Claims,
             Resource::Volumes,
@@ -71,12 +108,34 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
             cluster.gap(resource, "forbidden");
         }
     });
-    let codes: BTreeSet<Code> = cluster.report().findings.iter().map(|finding| finding.code).collect();
-    assert_eq!(codes, BTreeSet::from([Code::NotRead]), "{:#?}", cluster.messages());
+    let codes: BTreeSet<Code> = cluster
+        .report()
+        .findings
+        .iter()
+        .map(|finding| finding.code)
+        .collect();
+    assert_eq!(
+        codes,
+        BTreeSet::from([Code::NotRead]),
+        "{:#?}",
+        cluster.messages()
+    );
     let notes = cluster.findings(Code::NotRead);
     assert_eq!(notes.len(), 1, "one reason is one note");
-    for noun in ["PVCs", "PVs", "nodes", "PDBs", "Services", "EndpointSlices", "volume usage"] {
-        assert!(notes[0].message.to_string().contains(noun), "{noun}: {}", notes[0].message);
+    for noun in [
+        "PVCs",
+        "PVs",
+        "nodes",
+        "PDBs",
+        "Services",
+        "EndpointSlices",
+        "volume usage",
+    ] {
+        assert!(
+            notes[0].message.to_string().contains(noun),
+            "{noun}: {}",
+            notes[0].message
+        );
     }
 }
 
@@ -102,7 +161,12 @@ fn pvcs_are_listed_in_the_order_of_their_templates() {
         wal.name = "awal".to_owned();
         cluster.set().claim_templates.push(wal);
     });
-    let names: Vec<_> = cluster.row(1).claims.iter().map(|claim| claim.name.to_string()).collect();
+    let names: Vec<_> = cluster
+        .row(1)
+        .claims
+        .iter()
+        .map(|claim| claim.name.to_string())
+        .collect();
     assert_eq!(names, ["data-db-1", "awal-db-1"]);
 }
 
@@ -115,7 +179,11 @@ fn a_huge_number_of_replicas_is_limited_to_10000_rows() {
 #[test]
 fn a_report_does_not_depend_on_the_other_statefulsets() {
     let cluster = TestCluster::healthy();
-    let mut snapshot = Snapshot { taken_at: now(), nodes: cluster.snapshot.nodes.clone(), ..Snapshot::default() };
+    let mut snapshot = Snapshot {
+        taken_at: now(),
+        nodes: cluster.snapshot.nodes.clone(),
+        ..Snapshot::default()
+    };
     for number in 0..1000 {
         let name = format!("db{number}");
         let mut set = mk_set(&name, 10);
@@ -130,14 +198,20 @@ fn a_report_does_not_depend_on_the_other_statefulsets() {
             let claim = format!("data-{pod}");
             snapshot.pods.push(mk_pod(&name, ordinal, "node-1"));
             snapshot.claims.push(mk_claim(&claim, &format!("pv-{pod}")));
-            snapshot.volumes.push(mk_volume(&format!("pv-{pod}"), &claim, "node-1"));
+            snapshot
+                .volumes
+                .push(mk_volume(&format!("pv-{pod}"), &claim, "node-1"));
             snapshot.endpoints.push(mk_endpoint(&name, &pod));
         }
     }
     let reports = analyze(&snapshot, &criteria());
     assert_eq!(reports.len(), 1000);
     assert_eq!(reports[999].head.ready, Some(10));
-    let alone =
-        Report::of_sets(Analysis::new(&snapshot, &criteria()).database(&[&snapshot.workloads[7]]).sets).remove(0);
+    let alone = Report::of_sets(
+        Analysis::new(&snapshot, &criteria())
+            .database(&[&snapshot.workloads[7]])
+            .sets,
+    )
+    .remove(0);
     assert_eq!(alone, reports[7]);
 }

@@ -1,6 +1,7 @@
 use super::build::*;
 use crate::model::{
-    ClaimPolicy, Known, Lag, Member, PodManagement, Resource, Role, SyncRule, SyncState, UpdateStrategy,
+    ClaimPolicy, Known, Lag, Member, PodManagement, Resource, Role, SyncRule, SyncState,
+    UpdateStrategy,
 };
 
 type Case = (&'static str, Change, [&'static str; 3]);
@@ -11,7 +12,11 @@ fn no_lag(cluster: &mut TestCluster, ordinal: usize) {
 
 fn sync(cluster: &mut TestCluster, wanted: u32, states: [SyncState; 2]) {
     let setting = "a test".to_owned();
-    cluster.topology.sync = Some(SyncRule { setting, wanted, confirming: Known::Value(wanted) });
+    cluster.topology.sync = Some(SyncRule {
+        setting,
+        wanted,
+        confirming: Known::Value(wanted),
+    });
     cluster.member(1).sync = Some(states[0]);
     cluster.member(2).sync = Some(states[1]);
 }
@@ -23,17 +28,29 @@ const BLOCKERS: &[Case] = &[
         |cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20),
         ["no primary", "no lag", "yes"],
     ),
-    ("a replica applies nothing", |cluster| cluster.member(2).replay_paused = true, ["no primary", "no lag", "yes"]),
+    (
+        "a replica applies nothing",
+        |cluster| cluster.member(2).replay_paused = true,
+        ["no primary", "no lag", "yes"],
+    ),
     (
         "a replica has stopped with an error",
         |cluster| cluster.member(2).incomplete = Some("has stopped".to_owned()),
         ["no primary", "no lag", "yes"],
     ),
-    ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastReplica", "no alreadyDown"]),
+    (
+        "a replica is down",
+        |cluster| cluster.not_ready(2),
+        ["no primary", "no lastReplica", "no alreadyDown"],
+    ),
     (
         "a lower ordinal is down under OrderedReady",
         |cluster| cluster.not_ready(1),
-        ["no primary", "no alreadyDown", "no lowerOrdinals lastReplica"],
+        [
+            "no primary",
+            "no alreadyDown",
+            "no lowerOrdinals lastReplica",
+        ],
     ),
     (
         "a lower ordinal is down under Parallel",
@@ -48,7 +65,11 @@ const BLOCKERS: &[Case] = &[
         |cluster| cluster.member(2).receiving = Some(Known::Value(false)),
         ["no primary", "no lastReplica", "yes"],
     ),
-    ("the lag of a needed copy is unknown", |cluster| no_lag(cluster, 2), ["no primary", "unknown lag", "yes"]),
+    (
+        "the lag of a needed copy is unknown",
+        |cluster| no_lag(cluster, 2),
+        ["no primary", "unknown lag", "yes"],
+    ),
     (
         "the role of a possible copy is unknown",
         |cluster| *cluster.member(2) = Member::unknown("db-2".into(), "no answer within 5s"),
@@ -57,7 +78,11 @@ const BLOCKERS: &[Case] = &[
     (
         "the primary is down",
         |cluster| cluster.not_ready(0),
-        ["no primary alreadyDown", "no lowerOrdinals noPrimary", "no lowerOrdinals noPrimary"],
+        [
+            "no primary alreadyDown",
+            "no lowerOrdinals noPrimary",
+            "no lowerOrdinals noPrimary",
+        ],
     ),
     (
         "there is no primary",
@@ -67,7 +92,11 @@ const BLOCKERS: &[Case] = &[
     (
         "a running member did not report its role",
         |cluster| *cluster.member(0) = Member::unknown("db-0".into(), "no answer within 5s"),
-        ["unknown noPrimary roleUnknown", "unknown noPrimary", "unknown noPrimary"],
+        [
+            "unknown noPrimary roleUnknown",
+            "unknown noPrimary",
+            "unknown noPrimary",
+        ],
     ),
     (
         "a terminating member did not report its role",
@@ -75,7 +104,11 @@ const BLOCKERS: &[Case] = &[
             cluster.pod(0).meta.deleting = ago(10);
             *cluster.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
         },
-        ["no alreadyDown", "no lowerOrdinals noPrimary", "no lowerOrdinals noPrimary"],
+        [
+            "no alreadyDown",
+            "no lowerOrdinals noPrimary",
+            "no lowerOrdinals noPrimary",
+        ],
     ),
     (
         "two primaries",
@@ -92,7 +125,11 @@ const BLOCKERS: &[Case] = &[
         |cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)],
         ["no primary pdb", "no pdb", "no pdb"],
     ),
-    ("two PDBs", |cluster| cluster.snapshot.pdbs.push(mk_pdb("other", 1)), ["no primary pdb", "no pdb", "no pdb"]),
+    (
+        "two PDBs",
+        |cluster| cluster.snapshot.pdbs.push(mk_pdb("other", 1)),
+        ["no primary pdb", "no pdb", "no pdb"],
+    ),
     (
         "PDBs are forbidden",
         |cluster| cluster.gap(Resource::Pdbs, "forbidden"),
@@ -123,8 +160,16 @@ const BLOCKERS: &[Case] = &[
         |cluster| cluster.member(2).timeline = Some(9),
         ["no primary", "no lastReplica", "no history"],
     ),
-    ("a volume on a cordoned node", |cluster| cluster.node(1).unschedulable = true, ["no primary", "no node", "yes"]),
-    ("a terminating PVC", |cluster| cluster.claim(1).meta.deleting = ago(10), ["no primary", "no claim", "yes"]),
+    (
+        "a volume on a cordoned node",
+        |cluster| cluster.node(1).unschedulable = true,
+        ["no primary", "no node", "yes"],
+    ),
+    (
+        "a terminating PVC",
+        |cluster| cluster.claim(1).meta.deleting = ago(10),
+        ["no primary", "no claim", "yes"],
+    ),
     (
         "the StatefulSet is being deleted",
         |cluster| cluster.set().meta.deleting = ago(10),
@@ -142,8 +187,20 @@ fn all_reasons_against_stopping_an_ordinal_are_listed() {
 }
 
 const WITHOUT_ROLES: &[Case] = &[
-    ("no roles", |_| {}, ["unknown roleUnconfirmed", "unknown roleUnconfirmed", "unknown roleUnconfirmed"]),
-    ("no quorum would remain", |cluster| cluster.not_ready(2), ["no quorum", "no quorum", "no alreadyDown"]),
+    (
+        "no roles",
+        |_| {},
+        [
+            "unknown roleUnconfirmed",
+            "unknown roleUnconfirmed",
+            "unknown roleUnconfirmed",
+        ],
+    ),
+    (
+        "no quorum would remain",
+        |cluster| cluster.not_ready(2),
+        ["no quorum", "no quorum", "no alreadyDown"],
+    ),
     (
         "one member is ready",
         |cluster| {
@@ -169,10 +226,18 @@ fn without_roles_no_pod_is_safe_to_stop() {
 #[test]
 fn a_peer_is_not_safe_to_stop_while_another_one_is_terminating() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology.members.iter_mut().for_each(|member| member.role = Known::Value(Role::Peer));
+        cluster
+            .topology
+            .members
+            .iter_mut()
+            .for_each(|member| member.role = Known::Value(Role::Peer));
         cluster.pod(2).meta.deleting = ago(10);
     });
-    assert!(cluster.safe(0).contains("memberDown"), "{}", cluster.safe(0));
+    assert!(
+        cluster.safe(0).contains("memberDown"),
+        "{}",
+        cluster.safe(0)
+    );
 }
 
 #[test]
@@ -193,7 +258,10 @@ fn the_only_member_is_never_safe() {
         cluster.topology.members.truncate(1);
     });
     assert_eq!(cluster.safe(0), "no primary lastCopy");
-    assert_eq!(cluster.report().head.verdict.to_string(), "no pod is safe to stop");
+    assert_eq!(
+        cluster.report().head.verdict.to_string(),
+        "no pod is safe to stop"
+    );
 }
 
 #[test]
@@ -201,7 +269,11 @@ fn a_pod_that_would_restart_with_a_broken_revision_is_not_safe_to_stop() {
     let cluster = TestCluster::with(|cluster| {
         cluster.set().update = UpdateStrategy::default();
         cluster.set().status.update_revision = "rev-2".to_owned();
-        cluster.pod(2).meta.labels.insert(crate::model::REVISION_LABEL.to_owned(), "rev-2".to_owned());
+        cluster
+            .pod(2)
+            .meta
+            .labels
+            .insert(crate::model::REVISION_LABEL.to_owned(), "rev-2".to_owned());
         cluster.not_ready(2);
     });
     assert_eq!(cluster.safe(1), "no rollout lastReplica");
@@ -232,20 +304,36 @@ fn unreadable_pods_are_unknown() {
 fn the_verdict_lists_the_pods_that_are_safe_to_stop() {
     let cases: [(Change, &str); 7] = [
         (|_| {}, "safe to stop: db-1 or db-2, one at a time"),
-        (|cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20), "safe to stop: db-2"),
-        (|cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)], "no pod is safe to stop"),
+        (
+            |cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20),
+            "safe to stop: db-2",
+        ),
+        (
+            |cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)],
+            "no pod is safe to stop",
+        ),
         (
             TestCluster::without_roles,
             "unknown which pods are safe to stop: cluster role unknown (no engine recognised)",
         ),
-        (|cluster| *cluster.member(0) = mk_replica("db-0", 0), "NO PRIMARY; no pod is safe to stop"),
+        (
+            |cluster| *cluster.member(0) = mk_replica("db-0", 0),
+            "NO PRIMARY; no pod is safe to stop",
+        ),
         (
             |cluster| *cluster.member(0) = Member::unknown("db-0".into(), "no answer"),
-            "NO KNOWN PRIMARY; unknown which pods are safe to stop: it is unknown which member is the primary",
+            "NO KNOWN PRIMARY; unknown which pods are safe to stop: it is unknown which member is \
+             the primary",
         ),
-        (|cluster| cluster.set().when_scaled = ClaimPolicy::Delete, "safe to stop: db-1 or db-2, one at a time"),
+        (
+            |cluster| cluster.set().when_scaled = ClaimPolicy::Delete,
+            "safe to stop: db-1 or db-2, one at a time",
+        ),
     ];
     for (change, words) in cases {
-        assert_eq!(TestCluster::with(change).report().head.verdict.to_string(), words);
+        assert_eq!(
+            TestCluster::with(change).report().head.verdict.to_string(),
+            words
+        );
     }
 }

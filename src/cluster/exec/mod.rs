@@ -1,4 +1,5 @@
-//! Runs commands in containers, with limits for time and output. Scripts are sent on the standard input (`model/script.rs`).
+//! Runs commands in containers, with limits for time and output. Scripts are sent on the standard
+//! input (`model/script.rs`).
 
 mod shell;
 
@@ -18,7 +19,8 @@ pub(super) use shell::IdleShells;
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
 use crate::model::{Answer, ContainerName, Namespace, Obstacle, Outcome, PodName, Probe, Script};
 
-/// The maximum output of a command. Longer output is an error, because truncated output would be misread.
+/// The maximum output of a command. Longer output is an error, because truncated output would be
+/// misread.
 const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The maximum length of a line of a streaming command.
@@ -27,7 +29,8 @@ const MAX_LINE_BYTES: u64 = 1024 * 1024;
 /// Holds a whole script. With the client's default, it would be sent in messages of 1 KiB.
 const STDIN_BUFFER_BYTES: usize = 64 * 1024;
 
-/// Maximum time between two lines of a streaming command. After that, the connection counts as dropped.
+/// Maximum time between two lines of a streaming command. After that, the connection counts as
+/// dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The line with which two coordinated commands report that they are ready (`engine/result.sh`).
@@ -36,11 +39,12 @@ const READY: &str = "ready";
 /// How long ago the waiting command may have been ready when the other one acts: it waits for 20 s.
 const MAX_READY_AGE: Duration = Duration::from_secs(10);
 
-/// Ends a command after a timeout if the image has `timeout` (old versions have other arguments, which the first call detects).
-const TIMEOUT_SCRIPT: &str =
-    r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; exec "$@""#;
+/// Ends a command after a timeout if the image has `timeout` (old versions have other arguments,
+/// which the first call detects).
+const TIMEOUT_SCRIPT: &str = r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; exec "$@""#;
 
-/// The messages with which the kubelet and containerd reject a command while its container restarts.
+/// The messages with which the kubelet and containerd reject a command while its container
+/// restarts.
 const CONTAINER_STOPPED: [&str; 4] = [
     "unable to upgrade connection: container not found",
     "cannot exec in a stopped state",
@@ -86,7 +90,13 @@ pub(crate) struct Command<'a> {
 
 impl<'a> Command<'a> {
     pub(crate) fn probe(namespace: &'a Namespace, pod: &PodName, probe: &'a Probe) -> Self {
-        Self { namespace, pod: pod.clone(), container: &probe.container, name: probe.id, argv: probe.argv.clone() }
+        Self {
+            namespace,
+            pod: pod.clone(),
+            container: &probe.container,
+            name: probe.id,
+            argv: probe.argv.clone(),
+        }
     }
 
     /// Waits until the command has ended, at most for `timeout`.
@@ -97,18 +107,30 @@ impl<'a> Command<'a> {
     ) -> Result<Answer, ExecError> {
         let started = Instant::now();
         let timed_out = |_| Err(ExecError::Lost(format!("no response within {timeout:?}")));
-        let result = tokio::time::timeout(timeout, run).await.unwrap_or_else(timed_out);
-        let exit_code = result.as_ref().map_err(<&str>::from).and_then(|answer| match answer {
-            Answer::Ended { exit_code, .. } => Ok(*exit_code),
-            Answer::Failed(_) => Err("lost"),
-        });
+        let result = tokio::time::timeout(timeout, run)
+            .await
+            .unwrap_or_else(timed_out);
+        let exit_code = result
+            .as_ref()
+            .map_err(<&str>::from)
+            .and_then(|answer| match answer {
+                Answer::Ended { exit_code, .. } => Ok(*exit_code),
+                Answer::Failed(_) => Err("lost"),
+            });
         self.log(started, exit_code);
         result
     }
 
-    /// Arguments, input and output may have secrets, and error messages may quote them, so none of them is logged.
+    /// Arguments, input and output may have secrets, and error messages may quote them, so none of
+    /// them is logged.
     fn log(&self, started: Instant, exit_code: Result<i32, &'static str>) {
-        let Self { namespace, pod, container, name, argv: _ } = self;
+        let Self {
+            namespace,
+            pod,
+            container,
+            name,
+            argv: _,
+        } = self;
         let exit = exit_code.map_or_else(str::to_owned, |code| code.to_string());
         tracing::debug!(%container, %exit, ms = started.elapsed().as_millis(), "exec {name} in {namespace}/{pod}");
     }
@@ -116,17 +138,28 @@ impl<'a> Command<'a> {
 
 /// The standard input of a command, sent after its script.
 enum Input<'a> {
-    /// Stdin stays open after the text: older API servers can only close it together with the connection.
+    /// Stdin stays open after the text: older API servers can only close it together with the
+    /// connection.
     KeepOpen(&'a [u8]),
-    /// Stdin is closed, to make the command give up. Before Kubernetes 1.30, its result is lost with the connection.
+    /// Stdin is closed, to make the command give up. Before Kubernetes 1.30, its result is lost
+    /// with the connection.
     Close,
 }
 
 impl Cluster {
-    /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends soon after that: nothing else would end it,
-    /// and every probe of a server that hangs would leave one more process.
-    pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, timeout: Duration) -> Answer {
-        self.probe(namespace, pod, probe, timeout).await.unwrap_or_else(Answer::from)
+    /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends
+    /// soon after that: nothing else would end it, and every probe of a server that hangs would
+    /// leave one more process.
+    pub(crate) async fn exec(
+        &self,
+        namespace: &Namespace,
+        pod: &PodName,
+        probe: &Probe,
+        timeout: Duration,
+    ) -> Answer {
+        self.probe(namespace, pod, probe, timeout)
+            .await
+            .unwrap_or_else(Answer::from)
     }
 
     /// Like [`Self::exec`], but a missing permission is an obstacle, and no failure of the probe.
@@ -141,31 +174,59 @@ impl Cluster {
         let command = Command::probe(namespace, pod, probe);
         let run = async {
             let running = self.start(&command, Some(timeout), false).await?;
-            running.wait_with_output(async { Input::KeepOpen(b"") }, |_| ()).await
+            running
+                .wait_with_output(async { Input::KeepOpen(b"") }, |_| ())
+                .await
         };
-        command.within(timeout, run).await.or_else(ExecError::into_answer)
+        command
+            .within(timeout, run)
+            .await
+            .or_else(ExecError::into_answer)
     }
 
-    /// Runs a command with `text` on its standard input, which stays open, and returns its output, or a failure after `timeout`.
-    pub(crate) async fn exec_with_input(&self, command: &Command<'_>, text: &[u8], timeout: Duration) -> Answer {
+    /// Runs a command with `text` on its standard input, which stays open, and returns its output,
+    /// or a failure after `timeout`.
+    pub(crate) async fn exec_with_input(
+        &self,
+        command: &Command<'_>,
+        text: &[u8],
+        timeout: Duration,
+    ) -> Answer {
         let run = async {
-            self.start(command, None, true).await?.wait_with_output(async { Input::KeepOpen(text) }, |_| ()).await
+            self.start(command, None, true)
+                .await?
+                .wait_with_output(async { Input::KeepOpen(text) }, |_| ())
+                .await
         };
-        command.within(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        command
+            .within(timeout, run)
+            .await
+            .unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
-    /// Runs a command that changes something, and returns its result. `line` is what it reads from its standard input, if anything.
-    pub(crate) async fn exec_change(&self, command: &Command<'_>, line: Option<&str>, timeout: Duration) -> Outcome {
-        let text = line.map(|line| format!("{}\n", line.trim_end_matches('\n'))).unwrap_or_default();
+    /// Runs a command that changes something, and returns its result. `line` is what it reads from
+    /// its standard input, if anything.
+    pub(crate) async fn exec_change(
+        &self,
+        command: &Command<'_>,
+        line: Option<&str>,
+        timeout: Duration,
+    ) -> Outcome {
+        let text = line
+            .map(|line| format!("{}\n", line.trim_end_matches('\n')))
+            .unwrap_or_default();
         let run = async {
             let running = self.start(command, None, line.is_some()).await?;
-            running.wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ()).await
+            running
+                .wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ())
+                .await
         };
         outcome(&command.argv, command.within(timeout, run).await)
     }
 
-    /// Runs a command with `text` on its standard input, which stays open, passes each line of its output to `on_line`, and returns
-    /// its exit code. There is no time limit: drop the future to cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
+    /// Runs a command with `text` on its standard input, which stays open, passes each line of its
+    /// output to `on_line`, and returns its exit code. There is no time limit: drop the future to
+    /// cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
     ///
     /// # Errors
     /// If the command cannot be started, or its result is unknown.
@@ -176,13 +237,20 @@ impl Cluster {
         on_line: impl FnMut(&str),
     ) -> Result<i32, String> {
         let started = Instant::now();
-        let result = async { self.start(command, None, true).await?.lines(text, on_line).await }.await;
+        let result = async {
+            self.start(command, None, true)
+                .await?
+                .lines(text, on_line)
+                .await
+        }
+        .await;
         command.log(started, result.as_ref().copied().map_err(<&str>::from));
         result.map_err(|error| error.to_string())
     }
 
-    /// Runs two commands at the same time. Once both have printed `ready`, `first` runs; if it succeeds and the waiting command still runs,
-    /// the acting one gets a line on its standard input. Returns the results of both.
+    /// Runs two commands at the same time. Once both have printed `ready`, `first` runs; if it
+    /// succeeds and the waiting command still runs, the acting one gets a line on its standard
+    /// input. Returns the results of both.
     pub(crate) async fn exec_coordinated(
         &self,
         waiting: &Command<'_>,
@@ -196,26 +264,36 @@ impl Cluster {
         let wait = async {
             let run = async {
                 let running = self.start(waiting, None, false).await?;
-                running.wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports).await
+                running
+                    .wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports)
+                    .await
             };
             let result = waiting.within(timeout, run).await;
             still_waits.set(false);
             result
         };
         let request = async {
-            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else { return Input::Close };
+            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else {
+                return Input::Close;
+            };
             if first.await && still_waits.get() && since.elapsed() < MAX_READY_AGE {
                 Input::KeepOpen(b"act\n")
             } else {
                 Input::Close
             }
         };
-        let act = async { self.start(acting, None, true).await?.wait_with_output(request, acting_reports).await };
+        let act = async {
+            self.start(acting, None, true)
+                .await?
+                .wait_with_output(request, acting_reports)
+                .await
+        };
         let (waited, acted) = tokio::join!(wait, acting.within(timeout, act));
         (outcome(&waiting.argv, waited), outcome(&acting.argv, acted))
     }
 
-    /// Starts a command. `timeout` ends it in its container, and `reads_stdin` means that it reads more than its own script.
+    /// Starts a command. `timeout` ends it in its container, and `reads_stdin` means that it reads
+    /// more than its own script.
     async fn start(
         &self,
         command: &Command<'_>,
@@ -223,34 +301,56 @@ impl Cluster {
         reads_stdin: bool,
     ) -> Result<RunningCommand, ExecError> {
         let script = Script::of(&command.argv).map(|script| script.input(reads_stdin));
-        let mut argv = if script.is_some() { Script::command() } else { command.argv.clone() };
-        if let Some(timeout) = timeout.filter(|_| argv.first().is_some_and(|program| program == "sh")) {
+        let mut argv = if script.is_some() {
+            Script::command()
+        } else {
+            command.argv.clone()
+        };
+        if let Some(timeout) =
+            timeout.filter(|_| argv.first().is_some_and(|program| program == "sh"))
+        {
             let seconds = seconds_in_container(timeout).to_string();
-            argv.splice(0..0, ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned));
+            argv.splice(
+                0..0,
+                ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned),
+            );
         }
-        let process = self.attach(command, &argv, reads_stdin || script.is_some()).await?;
+        let process = self
+            .attach(command, &argv, reads_stdin || script.is_some())
+            .await?;
         Ok(RunningCommand { process, script })
     }
 
     /// Starts `argv` in the container of a command.
     async fn attach(
         &self,
-        Command { namespace, pod, container, .. }: &Command<'_>,
+        Command {
+            namespace,
+            pod,
+            container,
+            ..
+        }: &Command<'_>,
         argv: &[String],
         has_input: bool,
     ) -> Result<AttachedProcess, ExecError> {
         let before = self.traffic.get();
-        self.traffic.set(Traffic { requests: before.requests + 1, ..before });
+        self.traffic.set(Traffic {
+            requests: before.requests + 1,
+            ..before
+        });
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace.as_str());
         let params = AttachParams::default()
             .container(container.as_str())
             .stdin(has_input)
             .max_stdin_buf_size(STDIN_BUFFER_BYTES);
-        pods.exec(pod.as_str(), argv, &params).await.map_err(|error| to_exec_error(&error, &self.server))
+        pods.exec(pod.as_str(), argv, &params)
+            .await
+            .map_err(|error| to_exec_error(&error, &self.server))
     }
 }
 
-/// The seconds after which a probe is ended in its container. The timeout on this machine comes first, because it has the better message.
+/// The seconds after which a probe is ended in its container. The timeout on this machine comes
+/// first, because it has the better message.
 fn seconds_in_container(timeout: Duration) -> u64 {
     timeout.as_secs() + 1
 }
@@ -262,37 +362,56 @@ struct RunningCommand {
 }
 
 impl RunningCommand {
-    /// Sends the input, passes each line of the standard output to `on_line`, and waits for the end of the command.
+    /// Sends the input, passes each line of the standard output to `on_line`, and waits for the end
+    /// of the command.
     async fn wait_with_output(
         self,
         input: impl Future<Output = Input<'_>>,
         on_line: impl FnMut(&str),
     ) -> Result<Answer, ExecError> {
-        let Self { mut process, script } = self;
+        let Self {
+            mut process,
+            script,
+        } = self;
         let (status, stdin) = (process.take_status(), process.stdin());
         let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
-            write_until(&mut ended, stdin.write_all(script.unwrap_or_default().as_bytes())).await;
+            write_until(
+                &mut ended,
+                stdin.write_all(script.unwrap_or_default().as_bytes()),
+            )
+            .await;
             match input.await {
                 Input::KeepOpen(text) => write_until(&mut ended, stdin.write_all(text)).await,
                 Input::Close => write_until(&mut ended, stdin.shutdown()).await,
             }
             Some(stdin)
         };
-        let (stdout, stderr) = (read(process.stdout(), on_line), read(process.stderr(), |_| ()));
+        let (stdout, stderr) = (
+            read(process.stdout(), on_line),
+            read(process.stderr(), |_| ()),
+        );
         let finish = async {
             let _running = running;
-            // At the same time: a full buffer blocks the others, and no stream ends if the connection is lost.
+            // At the same time: a full buffer blocks the others, and no stream ends if the
+            // connection is lost.
             tokio::try_join!(exit_code(status), stdout, stderr)
         };
         let (_open, result) = tokio::join!(write, finish);
-        result.map(|(exit_code, stdout, stderr)| Answer::Ended { exit_code, stdout, stderr })
+        result.map(|(exit_code, stdout, stderr)| Answer::Ended {
+            exit_code,
+            stdout,
+            stderr,
+        })
     }
 
     /// Passes each line of the output to `on_line` and returns the exit code.
     async fn lines(self, text: &[u8], mut on_line: impl FnMut(&str)) -> Result<i32, ExecError> {
-        let Self { mut process, script: _ } = self;
+        let Self {
+            mut process,
+            script: _,
+        } = self;
         let (status, stdin) = (process.take_status(), process.stdin());
         let (running, mut ended) = watch::channel(());
         let write = async {
@@ -307,10 +426,15 @@ impl RunningCommand {
             loop {
                 let (mut line, mut limited) = (String::new(), (&mut stdout).take(MAX_LINE_BYTES));
                 let next = tokio::time::timeout(IDLE_TIMEOUT, limited.read_line(&mut line)).await;
-                match next.map_err(|_| ExecError::Lost(format!("no output for {IDLE_TIMEOUT:?}")))? {
+                match next
+                    .map_err(|_| ExecError::Lost(format!("no output for {IDLE_TIMEOUT:?}")))?
+                {
                     Ok(0) => return Ok(()),
                     Ok(_) if limited.limit() == 0 => {
-                        return Err(ExecError::Lost(format!("a line is longer than {} MiB", MAX_LINE_BYTES >> 20)));
+                        return Err(ExecError::Lost(format!(
+                            "a line is longer than {} MiB",
+                            MAX_LINE_BYTES >> 20
+                        )));
                     }
                     Ok(_) => on_line(line.trim_end_matches('\n')),
                     Err(error) => return Err(incomplete(&error)),
@@ -321,20 +445,27 @@ impl RunningCommand {
             let _running = running;
             tokio::try_join!(exit_code(status), read_stdout, read(stderr, |_| ()))
         };
-        tokio::join!(write, finish).1.map(|(exit_code, ..)| exit_code)
+        tokio::join!(write, finish)
+            .1
+            .map(|(exit_code, ..)| exit_code)
     }
 }
 
-/// Writes to a command until the sender of `ended` is dropped: the client's stream blocks forever once the command has ended. Errors are
-/// ignored, because the status of the command has the reason.
-async fn write_until(ended: &mut watch::Receiver<()>, write: impl Future<Output = std::io::Result<()>>) {
+/// Writes to a command until the sender of `ended` is dropped: the client's stream blocks forever
+/// once the command has ended. Errors are ignored, because the status of the command has the
+/// reason.
+async fn write_until(
+    ended: &mut watch::Receiver<()>,
+    write: impl Future<Output = std::io::Result<()>>,
+) {
     tokio::select! {
         _ = write => {}
         _ = ended.changed() => {}
     }
 }
 
-/// Returns a function that waits for the line `ready`, and the time at which it came. The receiver fails if the command ends before.
+/// Returns a function that waits for the line `ready`, and the time at which it came. The receiver
+/// fails if the command ends before.
 fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
     let (report, ready) = oneshot::channel();
     let mut report = Some(report);
@@ -352,7 +483,9 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
 fn outcome(argv: &[String], result: Result<Answer, ExecError>) -> Outcome {
     match result {
         Ok(answer) => Outcome::of(argv, answer),
-        Err(error @ (ExecError::Forbidden | ExecError::Refused(_))) => Outcome::Failed(error.to_string()),
+        Err(error @ (ExecError::Forbidden | ExecError::Refused(_))) => {
+            Outcome::Failed(error.to_string())
+        }
         Err(ExecError::NotStarted(why)) => Outcome::Again(why),
         Err(ExecError::Lost(why)) => Outcome::Unknown(why),
     }
@@ -363,8 +496,13 @@ fn incomplete(error: &std::io::Error) -> ExecError {
 }
 
 /// Reads a stream to its end, and passes each line to `on_line`.
-async fn read(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&str)) -> Result<String, ExecError> {
-    let Some(stream) = stream else { return Ok(String::new()) };
+async fn read(
+    stream: Option<impl AsyncRead + Unpin>,
+    mut on_line: impl FnMut(&str),
+) -> Result<String, ExecError> {
+    let Some(stream) = stream else {
+        return Ok(String::new());
+    };
     read_lines(stream, |line| {
         on_line(line);
         false
@@ -379,7 +517,12 @@ async fn read_lines(
 ) -> Result<String, ExecError> {
     let mut stream = BufReader::new(stream.take(MAX_OUTPUT_BYTES + 1));
     let (mut text, mut line) = (String::new(), Vec::new());
-    while stream.read_until(b'\n', &mut line).await.map_err(|error| incomplete(&error))? > 0 {
+    while stream
+        .read_until(b'\n', &mut line)
+        .await
+        .map_err(|error| incomplete(&error))?
+        > 0
+    {
         let decoded = String::from_utf8_lossy(&line);
         text.push_str(&decoded);
         if is_last(decoded.trim_end()) {
@@ -388,12 +531,16 @@ async fn read_lines(
         line.clear();
     }
     if text.len() as u64 > MAX_OUTPUT_BYTES {
-        return Err(ExecError::Lost(format!("the output is larger than {} MiB", MAX_OUTPUT_BYTES >> 20)));
+        return Err(ExecError::Lost(format!(
+            "the output is larger than {} MiB",
+            MAX_OUTPUT_BYTES >> 20
+        )));
     }
     Ok(text)
 }
 
-/// The exit code. Without a status the connection was lost, and the result of the command is unknown.
+/// The exit code. Without a status the connection was lost, and the result of the command is
+/// unknown.
 async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Result<i32, ExecError> {
     let status = match status {
         Some(status) => status.await,
@@ -404,14 +551,21 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
     if status.status.as_deref() == Some("Success") {
         return Ok(0);
     }
-    let causes = status.details.iter().flat_map(|details| details.causes.iter().flatten());
+    let causes = status
+        .details
+        .iter()
+        .flat_map(|details| details.causes.iter().flatten());
     let code = causes
         .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
         .find_map(|cause| cause.message.as_deref()?.parse().ok());
     code.ok_or_else(|| match &status.message {
         // The message of the container runtimes for a missing program.
         Some(why) if why.contains("not found in $PATH") => ExecError::Refused(why.clone()),
-        Some(why) if CONTAINER_STOPPED.iter().any(|message| why.contains(message)) => {
+        Some(why)
+            if CONTAINER_STOPPED
+                .iter()
+                .any(|message| why.contains(message)) =>
+        {
             ExecError::NotStarted("its container does not run".to_owned())
         }
         Some(why) => ExecError::Lost(without_url(why)),
@@ -419,13 +573,22 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
     })
 }
 
-/// The API server quotes its whole request to the kubelet before the reason: `... Post "https://...": connection refused`.
+/// The API server quotes its whole request to the kubelet before the reason:
+/// `... Post "https://...": connection refused`.
 fn without_url(message: &str) -> String {
-    let reason = message.split_once("Post \"").and_then(|(_, rest)| rest.split_once("\": "));
-    reason.map_or_else(|| message.to_owned(), |(_, why)| format!("the API server cannot reach the kubelet: {why}"))
+    let reason = message
+        .split_once("Post \"")
+        .and_then(|(_, rest)| rest.split_once("\": "));
+    reason.map_or_else(
+        || message.to_owned(),
+        |(_, why)| format!("the API server cannot reach the kubelet: {why}"),
+    )
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the client has many errors, and new versions add more"
+)]
 fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use http::StatusCode;
     use kube::client::UpgradeConnectionError;
@@ -435,12 +598,18 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
         _ => ExecError::Lost(why),
     };
     match error {
-        kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(code)) => {
-            classify(*code, format!("the server returned {} for exec", code.as_u16()))
-        }
+        kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(code)) => classify(
+            *code,
+            format!("the server returned {} for exec", code.as_u16()),
+        ),
         kube::Error::Api(status) => {
             let code = StatusCode::from_u16(status.code).unwrap_or_default();
-            let refused = || classify(code, format!("the server returned {}: {}", status.code, status.message));
+            let refused = || {
+                classify(
+                    code,
+                    format!("the server returned {}: {}", status.code, status.message),
+                )
+            };
             ClusterError::kubelet_unreachable(&status.message, "its node")
                 .map_or_else(refused, |error| ExecError::NotStarted(error.to_string()))
         }

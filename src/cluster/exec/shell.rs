@@ -1,5 +1,6 @@
-//! Shells that repeat a probe on request. A run probes its members again and again, and a new exec takes longer than most probes: it needs new
-//! connections to the API server and to the kubelet, and a process of the container runtime.
+//! Shells that repeat a probe on request. A run probes its members again and again, and a new exec
+//! takes longer than most probes: it needs new connections to the API server and to the kubelet,
+//! and a process of the container runtime.
 
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -15,7 +16,8 @@ use super::{Command, ExecError, exit_code, read_lines, seconds_in_container};
 use crate::cluster::{Cluster, Stopwatch};
 use crate::model::{Answer, Obstacle, Pod, Probe, Script, Uid};
 
-/// How long a shell waits for the next request. It must end by itself, because this machine may vanish without closing the connection.
+/// How long a shell waits for the next request. It must end by itself, because this machine may
+/// vanish without closing the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How many shells are kept. Each holds a connection of the API server and of a kubelet.
@@ -30,7 +32,9 @@ impl IdleShells {
         let mut shells = self.0.borrow_mut();
         // After a suspend, this machine may be in another network.
         shells.retain(|(idle, _)| idle.elapsed() < IDLE_TIMEOUT && !idle.was_suspended());
-        let index = shells.iter().position(|(_, shell)| shell.pod == *pod && shell.probe == *probe)?;
+        let index = shells
+            .iter()
+            .position(|(_, shell)| shell.pod == *pod && shell.probe == *probe)?;
         Some(shells.swap_remove(index).1)
     }
 
@@ -57,14 +61,17 @@ struct Shell {
 }
 
 impl Shell {
-    /// Sends a request. Returns the answer of the probe and this shell, or only the shell's own answer if it has ended.
+    /// Sends a request. Returns the answer of the probe and this shell, or only the shell's own
+    /// answer if it has ended.
     async fn request(mut self, request: &str) -> Result<(Answer, Option<Self>), ExecError> {
         let is_last = |line: &str| line.contains(&self.delimiter);
         let (mut exited, mut is_sent) = (None, false);
         let (stdout, stderr) = {
             let mut write = pin!(self.stdin.write_all(request.as_bytes()));
-            let mut output =
-                pin!(try_join(read_lines(&mut self.stdout, is_last), read_lines(&mut self.stderr, is_last)));
+            let mut output = pin!(try_join(
+                read_lines(&mut self.stdout, is_last),
+                read_lines(&mut self.stderr, is_last)
+            ));
             // If the connection is lost, no stream ends, and only the exit code has the reason.
             loop {
                 tokio::select! {
@@ -81,12 +88,20 @@ impl Shell {
             Some(code) => code,
             None => self.exit_code.await?,
         };
-        Ok((Answer::Ended { exit_code, stdout, stderr }, None))
+        Ok((
+            Answer::Ended {
+                exit_code,
+                stdout,
+                stderr,
+            },
+            None,
+        ))
     }
 }
 
 fn delimited_answer(stdout: &str, stderr: &str, delimiter: &str) -> Option<Answer> {
-    let ((stdout, exit_code), (stderr, _)) = (stdout.split_once(delimiter)?, stderr.split_once(delimiter)?);
+    let ((stdout, exit_code), (stderr, _)) =
+        (stdout.split_once(delimiter)?, stderr.split_once(delimiter)?);
     Some(Answer::Ended {
         exit_code: exit_code.trim_end().parse().ok()?,
         stdout: stdout.to_owned(),
@@ -95,7 +110,8 @@ fn delimited_answer(stdout: &str, stderr: &str, delimiter: &str) -> Option<Answe
 }
 
 impl Cluster {
-    /// Like [`Self::probe`], for a probe that will be repeated soon: its shell keeps running in the container. Every call runs the probe again.
+    /// Like [`Self::probe`], for a probe that will be repeated soon: its shell keeps running in the
+    /// container. Every call runs the probe again.
     pub(crate) async fn exec_repeatedly(
         &self,
         pod: &Pod,
@@ -103,33 +119,63 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Answer, Obstacle> {
         let Some(script) = Script::of(&probe.argv) else {
-            return self.probe(&pod.meta.namespace, &pod.name(), probe, timeout).await;
+            return self
+                .probe(&pod.meta.namespace, &pod.name(), probe, timeout)
+                .await;
         };
         let _pending = self.pending.register(pod.meta.name.clone());
         let command = Command::probe(&pod.meta.namespace, &pod.name(), probe);
         let run = async {
             // A shell ends with its container, which may run again by now.
             if let Some(shell) = self.idle_shells.take(&pod.meta.uid, probe)
-                && let Ok((answer, Some(shell))) = shell.request(&format!("{}\n", seconds_in_container(timeout))).await
+                && let Ok((answer, Some(shell))) = shell
+                    .request(&format!("{}\n", seconds_in_container(timeout)))
+                    .await
             {
                 self.idle_shells.keep(shell);
                 return Ok(answer);
             }
-            let (answer, shell) = self.start_shell(pod, probe, timeout).await?.request(&script.input(false)).await?;
+            let (answer, shell) = self
+                .start_shell(pod, probe, timeout)
+                .await?
+                .request(&script.input(false))
+                .await?;
             if let Some(shell) = shell {
                 self.idle_shells.keep(shell);
             }
             Ok(answer)
         };
-        command.within(timeout, run).await.or_else(ExecError::into_answer)
+        command
+            .within(timeout, run)
+            .await
+            .or_else(ExecError::into_answer)
     }
 
-    async fn start_shell(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Result<Shell, ExecError> {
+    async fn start_shell(
+        &self,
+        pod: &Pod,
+        probe: &Probe,
+        timeout: Duration,
+    ) -> Result<Shell, ExecError> {
         let delimiter = format!("end-{:016x}:", RandomState::new().hash_one(()));
-        let argv = Script::repeating_command(&delimiter, seconds_in_container(timeout), IDLE_TIMEOUT.as_secs());
-        let mut process = self.attach(&Command::probe(&pod.meta.namespace, &pod.name(), probe), &argv, true).await?;
-        let (Some(stdin), Some(stdout), Some(stderr)) = (process.stdin(), process.stdout(), process.stderr()) else {
-            return Err(ExecError::Lost("the command has no standard streams".to_owned()));
+        let argv = Script::repeating_command(
+            &delimiter,
+            seconds_in_container(timeout),
+            IDLE_TIMEOUT.as_secs(),
+        );
+        let mut process = self
+            .attach(
+                &Command::probe(&pod.meta.namespace, &pod.name(), probe),
+                &argv,
+                true,
+            )
+            .await?;
+        let (Some(stdin), Some(stdout), Some(stderr)) =
+            (process.stdin(), process.stdout(), process.stderr())
+        else {
+            return Err(ExecError::Lost(
+                "the command has no standard streams".to_owned(),
+            ));
         };
         Ok(Shell {
             pod: pod.meta.uid.clone(),

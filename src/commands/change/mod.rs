@@ -1,4 +1,5 @@
-//! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the plan again, run it, report the result.
+//! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the
+//! plan again, run it, report the result.
 
 mod outline;
 mod recovery;
@@ -22,16 +23,20 @@ pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 use super::Context;
 use super::journal_args::{
-    JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
+    JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals,
+    with_recovery_hints,
 };
 use crate::cluster::{Cluster, RequestMode, parse_duration};
 use crate::execute::effects::is_allowed;
-use crate::execute::{ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute};
+use crate::execute::{
+    ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute,
+};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
 use crate::plan::{
-    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step, Timeout, WorkloadRef,
+    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step,
+    Timeout, WorkloadRef,
 };
 use crate::ui::Written;
 use crate::view::{Screen, json, plan};
@@ -50,7 +55,8 @@ pub struct ChangeArgs {
     #[arg(long, value_enum, value_name = "client|server", num_args = 0..=1, require_equals = true,
           default_missing_value = "client")]
     dry_run: Option<DryRun>,
-    /// Output format: wide adds the details of each step; json and yaml print the plan of a dry run, or one JSON event per line
+    /// Output format: wide adds the details of each step; json and yaml print the plan of a dry
+    /// run, or one JSON event per line
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
     /// Timeout of the whole run [default: the sum of the timeouts of its steps]
@@ -63,7 +69,11 @@ pub struct ChangeArgs {
 
 impl ChangeArgs {
     fn detail(&self) -> plan::Detail {
-        if self.output == Some(Format::Wide) { plan::Detail::Checks } else { plan::Detail::Effect }
+        if self.output == Some(Format::Wide) {
+            plan::Detail::Checks
+        } else {
+            plan::Detail::Effect
+        }
     }
 
     /// The format of the output if it is for a program.
@@ -119,7 +129,11 @@ pub struct Change<'a> {
 
 /// Builds the ID of a run from the time at which it was planned.
 pub(super) fn run_id(now: jiff::Timestamp) -> RunId {
-    RunId(format!("{}-{:03}", now.strftime("%Y%m%d-%H%M%S"), now.subsec_millisecond()))
+    RunId(format!(
+        "{}-{:03}",
+        now.strftime("%Y%m%d-%H%M%S"),
+        now.subsec_millisecond()
+    ))
 }
 
 impl Change<'_> {
@@ -133,19 +147,31 @@ impl Change<'_> {
         self.args.dry_run.is_none()
     }
 
-    /// Shows a plan, asks for confirmation and runs it. `build_plan` plans from the current state of the cluster.
-    pub(super) async fn plan_and_run<F>(&self, workload: WorkloadRef, build_plan: F) -> Result<(), Failure>
+    /// Shows a plan, asks for confirmation and runs it. `build_plan` plans from the current state
+    /// of the cluster.
+    pub(super) async fn plan_and_run<F>(
+        &self,
+        workload: WorkloadRef,
+        build_plan: F,
+    ) -> Result<(), Failure>
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
-        let Some(approved) = Box::pin(self.approve(&mut journals, build_plan)).await? else { return Ok(()) };
-        let journal =
-            Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
+        let mut journals = self
+            .context
+            .journals(self.cluster, workload, &self.args.journal_args)
+            .await;
+        let Some(approved) = Box::pin(self.approve(&mut journals, build_plan)).await? else {
+            return Ok(());
+        };
+        let journal = Box::pin(journals.open(approved.plan().clone(), None))
+            .await
+            .map_err(|error| journal_failure(&error))?;
         Box::pin(self.run_steps(&approved, journal, &journals, &Interrupt::default())).await
     }
 
-    /// Shows a plan and asks for confirmation, until the confirmed plan is the current one; `None` in a dry run.
+    /// Shows a plan and asks for confirmation, until the confirmed plan is the current one; `None`
+    /// in a dry run.
     pub(super) async fn approve<F>(
         &self,
         journals: &mut Journals<'_>,
@@ -154,8 +180,10 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_plan = async || self.complete(self.with_snapshots(Box::pin(build_plan()).await?).await?);
-        // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
+        let build_plan =
+            async || self.complete(self.with_snapshots(Box::pin(build_plan()).await?).await?);
+        // Check for an unfinished run before planning: its partial changes could cause a misleading
+        // refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
         let mut plan = build_plan().await?;
@@ -167,11 +195,18 @@ impl Change<'_> {
 
         // Only here: a dry run makes every check of the real run.
         if let Some(dry_run) = self.args.dry_run {
-            Box::pin(self.show(&plan, |screen| plan::plan(&plan, self.args.detail(), screen), dry_run)).await?;
+            Box::pin(self.show(
+                &plan,
+                |screen| plan::plan(&plan, self.args.detail(), screen),
+                dry_run,
+            ))
+            .await?;
             return Ok(None);
         }
         loop {
-            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, self.args.detail(), screen))?;
+            let consent = self.confirm_plan(&plan, |screen| {
+                plan::plan(&plan, self.args.detail(), screen)
+            })?;
 
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
@@ -186,20 +221,29 @@ impl Change<'_> {
 
     /// Adds the flags that apply to every plan, and checks that it may run.
     pub(super) fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
-        let plan =
-            planner::require_verified_engine(Plan { probe_timeout: self.probe_timeout, ..plan }, self.unverified)
-                .map_err(|refusal| self.refusal_failure(&refusal))?;
+        let plan = planner::require_verified_engine(
+            Plan {
+                probe_timeout: self.probe_timeout,
+                ..plan
+            },
+            self.unverified,
+        )
+        .map_err(|refusal| self.refusal_failure(&refusal))?;
         planner::validate(&plan).map_err(|why| {
-            Failure::refused(why).hint("the value comes from a member, which may be misconfigured or compromised")
+            Failure::refused(why)
+                .hint("the value comes from a member, which may be misconfigured or compromised")
         })?;
         Ok(plan)
     }
 
-    /// Prints the differences between the confirmed plan and the current one. Fails with `--yes`, or if the StatefulSet was recreated.
+    /// Prints the differences between the confirmed plan and the current one. Fails with `--yes`,
+    /// or if the StatefulSet was recreated.
     fn report_plan_changes(&self, before: &Plan, now: &Plan) -> Result<(), Failure> {
         let ui = &self.context.ui;
         if now.workload != before.workload {
-            return Err(Failure::refused("the StatefulSet was deleted and recreated"));
+            return Err(Failure::refused(
+                "the StatefulSet was deleted and recreated",
+            ));
         }
         ui.warn("the cluster changed since the plan was made:");
         ui.print_stderr(&plan::changes(before, now, &ui.stderr_screen()));
@@ -220,15 +264,22 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         let progress = self.context.ui.progress("");
         let last_reported = RefCell::default();
-        let on_event = |event: Event| self.report(&event, approved.plan(), &progress, &last_reported);
+        let on_event =
+            |event: Event| self.report(&event, approved.plan(), &progress, &last_reported);
         let deadline = self.args.timeout.map(|timeout| Instant::now() + timeout);
-        let options = ExecutionOptions { deadline, interrupt, report: &on_event };
+        let options = ExecutionOptions {
+            deadline,
+            interrupt,
+            report: &on_event,
+        };
         let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
         let run = journal.run().clone();
         let outcome = {
             let work = Box::pin(execute(approved, &run, &target, &mut journal, &options));
-            let on_first_signal =
-                || progress.set("stopping: no further step will start (Ctrl-C again to stop immediately)");
+            let on_first_signal = || {
+                progress
+                    .set("stopping: no further step will start (Ctrl-C again to stop immediately)")
+            };
             tokio::select! {
                 outcome = work => outcome,
                 listened = interrupt.listen(on_first_signal) => {
@@ -253,12 +304,21 @@ impl Change<'_> {
         // Its journal was deleted with it, so neither `resume` nor `undo` would find the run.
         let is_deleted = async || {
             let found = Box::pin(target.observe(RequiredReads::default())).await;
-            found.is_ok_and(|snapshot| snapshot.workloads.iter().all(|set| set.meta.uid != run.plan.workload.uid))
+            found.is_ok_and(|snapshot| {
+                snapshot
+                    .workloads
+                    .iter()
+                    .all(|set| set.meta.uid != run.plan.workload.uid)
+            })
         };
         // A run that is ended leaves the rest of its sequence to do.
         let continues = |failure: Failure| {
             let hint = resume_hint(&journals.workload, journals.location);
-            if run.plan.part_of.is_none() || failure.hints.contains(&hint) { failure } else { failure.hint(hint) }
+            if run.plan.part_of.is_none() || failure.hints.contains(&hint) {
+                failure
+            } else {
+                failure.hint(hint)
+            }
         };
         match outcome {
             Ok(()) => Box::pin(self.report_done(&run)).await,
@@ -266,17 +326,25 @@ impl Change<'_> {
                 Err(report::orphaned_run_failure(&stop, &run))
             }
             Err(stop) if should_roll_back(&run, &stop) => {
-                Box::pin(self.roll_back(&stop, &run, journals)).await.map_err(continues)
+                Box::pin(self.roll_back(&stop, &run, journals))
+                    .await
+                    .map_err(continues)
             }
-            Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => {
-                self.close_failed_restart(&run, &why, journals).await.map_err(continues)
-            }
+            Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => self
+                .close_failed_restart(&run, &why, journals)
+                .await
+                .map_err(continues),
             Err(stop) if should_conclude(&run, &stop) => self.conclude(&stop, &run, journals).await,
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
     }
 
-    async fn show(&self, shown: &Plan, draw: impl Fn(&Screen) -> String, dry_run: DryRun) -> Result<(), Failure> {
+    async fn show(
+        &self,
+        shown: &Plan,
+        draw: impl Fn(&Screen) -> String,
+        dry_run: DryRun,
+    ) -> Result<(), Failure> {
         if dry_run == DryRun::Server {
             self.validate_on_server(shown).await?;
         }
@@ -290,14 +358,19 @@ impl Change<'_> {
         dry_run: DryRun,
     ) -> Result<(), Failure> {
         let text = match self.args.output {
-            None | Some(Format::Wide) => self.context.ui.flags().add_to_text(&draw(&self.context.ui.screen())),
+            None | Some(Format::Wide) => self
+                .context
+                .ui
+                .flags()
+                .add_to_text(&draw(&self.context.ui.screen())),
             Some(Format::Json) => json::document(shown).map_err(unexpected)?,
             Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         self.context.records.has_printed_plan.set(true);
         let message = if dry_run == DryRun::Server {
-            "dry run: nothing was changed; the API server validated each change against the current state"
+            "dry run: nothing was changed; the API server validated each change against the \
+             current state"
         } else {
             "dry run: nothing was changed"
         };
@@ -305,12 +378,21 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Validates each change separately on the API server. In a dry run, later changes do not see earlier ones.
+    /// Validates each change separately on the API server. In a dry run, later changes do not see
+    /// earlier ones.
     pub(super) async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
         let target = LiveCluster::new(self.cluster, shown, self.context.now);
-        let replicas_before =
-            |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
-        let replicas = shown.steps().find_map(|step| replicas_before(&step.effect)).unwrap_or_default();
+        let replicas_before = |effect: &Effect| {
+            if let Effect::SetReplicas { from, .. } = effect {
+                Some(*from)
+            } else {
+                None
+            }
+        };
+        let replicas = shown
+            .steps()
+            .find_map(|step| replicas_before(&step.effect))
+            .unwrap_or_default();
         for step in shown.steps() {
             let mut effect = step.effect.clone();
             if let Effect::SetReplicas { from, to: _ } = &mut effect {
@@ -332,22 +414,36 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses to start while an earlier run is unfinished. If the journals in the cluster are unreadable, returns the reason.
+    /// Refuses to start while an earlier run is unfinished. If the journals in the cluster are
+    /// unreadable, returns the reason.
     pub(super) async fn ensure_no_unfinished_run(
         &self,
         journals: &Journals<'_>,
         except: Option<&RunId>,
     ) -> Result<Option<String>, Failure> {
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        let Some(open) = found.unfinished().filter(|stored| except.is_none_or(|id| id.0 != stored.id)) else {
+        let found = journals
+            .runs()
+            .await
+            .map_err(|error| journal_failure(&error))?;
+        let Some(open) = found
+            .unfinished()
+            .filter(|stored| except.is_none_or(|id| id.0 != stored.id))
+        else {
             return Ok(found.cluster_unreadable);
         };
         if let Some(conflict) = journals.lock_conflict(open).await {
             return Err(journal_failure(&conflict));
         }
         let workload = &open.workload;
-        let local = if open.location == JournalLocation::Local { " (journal on this machine only)" } else { "" };
-        let message = format!("run {} of statefulset/{}{local} is unfinished", open.id, workload.name);
+        let local = if open.location == JournalLocation::Local {
+            " (journal on this machine only)"
+        } else {
+            ""
+        };
+        let message = format!(
+            "run {} of statefulset/{}{local} is unfinished",
+            open.id, workload.name
+        );
         Err(with_recovery_hints(
             Failure::new(FailureKind::Locked, message),
             open.run.as_ref().ok(),
@@ -357,16 +453,26 @@ impl Change<'_> {
     }
 
     /// Checks all permissions that the plan and its journal need, before anything changes.
-    pub(super) async fn check_permissions(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
-        let mut needed: Vec<Permission> = plan.steps().flat_map(|step| step.effect.permissions()).collect();
+    pub(super) async fn check_permissions(
+        &self,
+        plan: &Plan,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let mut needed: Vec<Permission> = plan
+            .steps()
+            .flat_map(|step| step.effect.permissions())
+            .collect();
         let of_journal = journals.permissions();
         needed.extend(of_journal.clone());
         needed.sort();
         needed.dedup();
         let mut missing = Vec::new();
         for permission in &needed {
-            let namespace =
-                if of_journal.contains(permission) { &journals.storage_namespace() } else { &plan.workload.namespace };
+            let namespace = if of_journal.contains(permission) {
+                &journals.storage_namespace()
+            } else {
+                &plan.workload.namespace
+            };
             if !is_allowed(self.cluster, namespace, permission).await? {
                 missing.push(permission);
             }
@@ -377,10 +483,18 @@ impl Change<'_> {
         let message = format!("missing permission to {}", missing.iter().join(", "));
         let failure = Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT);
         let journal = missing.iter().all(|one| of_journal.contains(one));
-        Err(if journal { failure.hint(LOCAL_HINT) } else { failure })
+        Err(if journal {
+            failure.hint(LOCAL_HINT)
+        } else {
+            failure
+        })
     }
 
-    fn confirm_plan(&self, shown: &Plan, draw: impl Fn(&Screen) -> String) -> Result<Consent, Failure> {
+    fn confirm_plan(
+        &self,
+        shown: &Plan,
+        draw: impl Fn(&Screen) -> String,
+    ) -> Result<Consent, Failure> {
         let ui = &self.context.ui;
         ui.print_stderr(&draw(&ui.stderr_screen()));
         let question = match shown.step_count() {
@@ -388,12 +502,18 @@ impl Change<'_> {
             steps => format!("run these {steps} steps"),
         };
         let place = self.place([&shown.workload.namespace]);
-        let Some(Confirmation { word, .. }) = shown.confirmations.last().filter(|_| !self.args.yes && ui.can_ask())
+        let Some(Confirmation { word, .. }) = shown
+            .confirmations
+            .last()
+            .filter(|_| !self.args.yes && ui.can_ask())
         else {
             let consent = self.consent(shown, &question)?;
-            return self.confirm_words(consent, &place, deletion_confirmations(shown.steps())).map(|()| consent);
+            return self
+                .confirm_words(consent, &place, deletion_confirmations(shown.steps()))
+                .map(|()| consent);
         };
-        self.require_word(&format!("type {word} to confirm this {place}"), word).map(|()| Consent::Prompt)
+        self.require_word(&format!("type {word} to confirm this {place}"), word)
+            .map(|()| Consent::Prompt)
     }
 
     fn require_word(&self, question: &str, word: &str) -> Result<(), Failure> {
@@ -411,22 +531,37 @@ impl Change<'_> {
         place: &str,
         words: impl Iterator<Item = Confirmation>,
     ) -> Result<(), Failure> {
-        for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag)) {
-            self.require_word(&format!("{statement}: type {word} to confirm {place}"), &word)?;
+        for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag))
+        {
+            self.require_word(
+                &format!("{statement}: type {word} to confirm {place}"),
+                &word,
+            )?;
         }
         Ok(())
     }
 
     /// Gets the confirmation: from `--yes`, or at the prompt.
     fn consent(&self, plan: &Plan, question: &str) -> Result<Consent, Failure> {
-        self.ask(&format!("{question} on statefulset/{}", plan.workload.name), &self.place([&plan.workload.namespace]))
+        self.ask(
+            &format!("{question} on statefulset/{}", plan.workload.name),
+            &self.place([&plan.workload.namespace]),
+        )
     }
 
     /// Where a change happens, for every question: "in namespace shop, context prod".
     pub(super) fn place<'n>(&self, namespaces: impl IntoIterator<Item = &'n Namespace>) -> String {
         let names = Vec::from_iter(BTreeSet::from_iter(namespaces));
-        let noun = if names.len() == 1 { "namespace" } else { "namespaces" };
-        format!("in {noun} {}, {}", phrase::list(&names), self.cluster.display())
+        let noun = if names.len() == 1 {
+            "namespace"
+        } else {
+            "namespaces"
+        };
+        format!(
+            "in {noun} {}, {}",
+            phrase::list(&names),
+            self.cluster.display()
+        )
     }
 
     fn ask(&self, question: &str, place: &str) -> Result<Consent, Failure> {
@@ -435,11 +570,14 @@ impl Change<'_> {
             return Ok(Consent::Flag);
         }
         if !ui.can_ask() {
-            return Err(
-                Failure::refused("no terminal to confirm on").hint("pass --yes to run the plan without confirmation")
-            );
+            return Err(Failure::refused("no terminal to confirm on")
+                .hint("pass --yes to run the plan without confirmation"));
         }
-        if ui.confirm(&format!("{question} {place}?"))? { Ok(Consent::Prompt) } else { Err(not_confirmed()) }
+        if ui.confirm(&format!("{question} {place}?"))? {
+            Ok(Consent::Prompt)
+        } else {
+            Err(not_confirmed())
+        }
     }
 }
 
@@ -452,10 +590,15 @@ pub(super) fn not_confirmed() -> Failure {
 }
 
 /// Returns a confirmation for each PVC or PV that the steps delete.
-fn deletion_confirmations<'s>(steps: impl IntoIterator<Item = &'s Step>) -> impl Iterator<Item = Confirmation> {
+fn deletion_confirmations<'s>(
+    steps: impl IntoIterator<Item = &'s Step>,
+) -> impl Iterator<Item = Confirmation> {
     steps.into_iter().filter_map(|step| {
         let (_, object) = step.effect.deleted_storage()?;
-        Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: object.name.clone() })
+        Some(Confirmation {
+            statement: format!("{} (cannot be undone)", step.effect),
+            word: object.name.clone(),
+        })
     })
 }
 
@@ -463,15 +606,27 @@ fn unexpected(error: impl std::fmt::Display) -> Failure {
     Failure::from(io::Error::other(error.to_string()))
 }
 
-/// Returns the objections that are overridden, for a plan to list. Fails with the first other one, whose hint is the condition of its override.
+/// Returns the objections that are overridden, for a plan to list. Fails with the first other one,
+/// whose hint is the condition of its override.
 pub(super) fn accept(
     overrides: &Overrides,
     objections: impl IntoIterator<Item = Objection>,
 ) -> Result<Vec<Accepted>, Failure> {
     overrides.accept(objections).map_err(|mut remaining| {
-        let Objection { rule, measured, hint, .. } = remaining.swap_remove(0);
-        let force = rule.allow().map(|word| format!("override with --allow {word}"));
-        let hint = hint.into_iter().chain(force).reduce(|condition, force| format!("{condition}, {force}"));
-        hint.into_iter().fold(Failure::refused(measured), Failure::hint)
+        let Objection {
+            rule,
+            measured,
+            hint,
+            ..
+        } = remaining.swap_remove(0);
+        let force = rule
+            .allow()
+            .map(|word| format!("override with --allow {word}"));
+        let hint = hint
+            .into_iter()
+            .chain(force)
+            .reduce(|condition, force| format!("{condition}, {force}"));
+        hint.into_iter()
+            .fold(Failure::refused(measured), Failure::hint)
     })
 }

@@ -15,7 +15,13 @@ impl Change<'_> {
         place: &str,
     ) -> Result<Option<Consent>, Failure> {
         let draw = |detail, screen: &view::Screen| view::restart::outline(outline, detail, screen);
-        self.confirm_runs((outline, &outline.plans().collect::<Vec<_>>()), draw, question, place).await
+        self.confirm_runs(
+            (outline, &outline.plans().collect::<Vec<_>>()),
+            draw,
+            question,
+            place,
+        )
+        .await
     }
 
     /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
@@ -34,16 +40,29 @@ impl Change<'_> {
             }
             return self.print_dry_run(outline, draw, dry_run).map(|()| None);
         }
-        self.context.ui.print_stderr(&draw(&self.context.ui.stderr_screen()));
-        let consent = if plans.is_empty() { Consent::Earlier } else { self.ask(question, place)? };
-        let mut words: Vec<_> = plans.iter().flat_map(|plan| plan.confirmations.clone()).collect();
+        self.context
+            .ui
+            .print_stderr(&draw(&self.context.ui.stderr_screen()));
+        let consent = if plans.is_empty() {
+            Consent::Earlier
+        } else {
+            self.ask(question, place)?
+        };
+        let mut words: Vec<_> = plans
+            .iter()
+            .flat_map(|plan| plan.confirmations.clone())
+            .collect();
         words.dedup();
         self.confirm_words(consent, place, words.into_iter())?;
         Ok(Some(consent))
     }
 
     /// Prints the result of all runs, and what remains for the user to do.
-    pub(in crate::commands) fn report_completed(&self, result: &str, notes: &[String]) -> Result<(), Failure> {
+    pub(in crate::commands) fn report_completed(
+        &self,
+        result: &str,
+        notes: &[String],
+    ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         self.context.set_result(result, notes);
         if self.args.data_format().is_none() {

@@ -8,8 +8,8 @@ use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan,
-    Progress, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
+    Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure,
+    OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, plan};
@@ -27,31 +27,55 @@ impl Change<'_> {
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        let remaining = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+        let remaining = run
+            .plan
+            .steps()
+            .enumerate()
+            .filter(|(index, _)| run.progress(*index) != Progress::Done);
         let effects: Vec<_> = remaining.clone().map(|(_, step)| &step.effect).collect();
         let mut plan = planner::choose_volume(run.plan.clone(), volume);
-        let scope = accept(overrides, self.check_scope(&run.plan, &effects, run, journals).await?);
-        plan.accepted
-            .extend(scope.map_err(|failure| failure.hint(abandon_hint(&journals.workload, journals.location)))?);
+        let scope = accept(
+            overrides,
+            self.check_scope(&run.plan, &effects, run, journals).await?,
+        );
+        plan.accepted.extend(scope.map_err(|failure| {
+            failure.hint(abandon_hint(&journals.workload, journals.location))
+        })?);
         // The step that needs this has named the member when the run stopped.
-        let roles = Rule::NotPromoted.unknown("a member that does not respond may have been promoted");
-        if plan.phases.iter().any(|phase| !phase.holds_after_absence.is_empty()) {
-            plan.accepted.extend(overrides.accept([roles]).unwrap_or_default());
+        let roles =
+            Rule::NotPromoted.unknown("a member that does not respond may have been promoted");
+        if plan
+            .phases
+            .iter()
+            .any(|phase| !phase.holds_after_absence.is_empty())
+        {
+            plan.accepted
+                .extend(overrides.accept([roles]).unwrap_or_default());
         }
-        let draw =
-            |screen: &Screen| self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen);
+        let draw = |screen: &Screen| {
+            self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen)
+        };
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, draw, dry_run).await;
         }
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
+            .await?;
         if run.is_expired() {
-            return Err(Failure::refused(OUTDATED_DATA_LOSS).hint(undo_hint(&journals.workload, journals.location)));
+            return Err(Failure::refused(OUTDATED_DATA_LOSS)
+                .hint(undo_hint(&journals.workload, journals.location)));
         }
         let check_roles = async || {
             if let Goal::Undo { of } = &run.plan.goal {
-                let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+                let found = journals
+                    .runs()
+                    .await
+                    .map_err(|error| journal_failure(&error))?;
                 if let Some(original) = found.readable().find(|original| original.plan.id == *of) {
-                    accept(overrides, self.check_roles(&run.plan, original, planner::possible_other_primary).await?)?;
+                    accept(
+                        overrides,
+                        self.check_roles(&run.plan, original, planner::possible_other_primary)
+                            .await?,
+                    )?;
                 }
             }
             Ok::<_, Failure>(())
@@ -60,20 +84,33 @@ impl Change<'_> {
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&draw(&ui.stderr_screen()));
         if matches!(volume, Some(VolumeChoice::Old | VolumeChoice::New)) {
-            ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
+            ui.warn(
+                "if the member uses another volume, it is evicted and restarts without the data on \
+                 it; that volume is retained",
+            );
         }
         if let Some(sequence) = &run.plan.part_of {
-            ui.status(&format!("the rest of the {} is shown after this run", sequence.noun()));
+            ui.status(&format!(
+                "the rest of the {} is shown after this run",
+                sequence.noun()
+            ));
         }
         let consent = self.consent(&run.plan, "continue the run")?;
         let place = self.place([&run.plan.workload.namespace]);
-        self.confirm_words(consent, &place, deletion_confirmations(remaining.map(|(_, step)| step)))?;
+        self.confirm_words(
+            consent,
+            &place,
+            deletion_confirmations(remaining.map(|(_, step)| step)),
+        )?;
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check_roles().await?;
         }
         let approved = plan.approve(consent);
-        let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
+        let journal = journals
+            .reopen(run, JournalEvent::Resumed)
+            .await
+            .map_err(|error| journal_failure(&error))?;
         let result = Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await;
         if result.is_err() {
             self.close_if_too_late(&run.plan, journals).await;
@@ -91,16 +128,31 @@ impl Change<'_> {
         if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
-        let mut undo = Plan { volume, ..self.plan_undo(run).await? };
+        let mut undo = Plan {
+            volume,
+            ..self.plan_undo(run).await?
+        };
         undo.confirmations.extend(old_volume_confirmation(&undo));
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
+            .await?;
         let check = async |undo: &Plan, overrides: &Overrides| {
-            let objections =
-                self.undo_objections(undo, run, (planner::possible_other_primary, overrides), journals).await?;
+            let objections = self
+                .undo_objections(
+                    undo,
+                    run,
+                    (planner::possible_other_primary, overrides),
+                    journals,
+                )
+                .await?;
             let (workload, location) = (&journals.workload, journals.location);
-            let hints =
-                run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
-            accept(overrides, objections).map_err(|failure| hints.into_iter().flatten().fold(failure, Failure::hint))
+            let hints = run.is_unfinished().then(|| {
+                [
+                    resume_hint(workload, location),
+                    abandon_hint(workload, location),
+                ]
+            });
+            accept(overrides, objections)
+                .map_err(|failure| hints.into_iter().flatten().fold(failure, Failure::hint))
         };
         undo.accepted = check(&undo, overrides).await?;
         let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
@@ -108,7 +160,11 @@ impl Change<'_> {
             return self.show(&undo, draw, dry_run).await;
         }
         self.check_permissions(&undo, journals).await?;
-        let consent = if undo.phases.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo, draw)? };
+        let consent = if undo.phases.is_empty() {
+            Consent::Earlier
+        } else {
+            self.confirm_plan(&undo, draw)?
+        };
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check(&undo, &undo.overrides()).await?;
@@ -116,12 +172,24 @@ impl Change<'_> {
         self.execute_undo(undo, run, consent, journals).await
     }
 
-    /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
-    /// undo itself restarts members.
-    async fn check_roles(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<Objection>, Failure> {
-        let Some(primary) = run.restored_primary() else { return Ok(None) };
-        let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
-        let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
+    /// Refuses to restore a primary while another member may accept writes. This cannot be a
+    /// precondition of a step, because the undo itself restarts members.
+    async fn check_roles(
+        &self,
+        undo: &Plan,
+        run: &Run,
+        find_writer: FindWriter,
+    ) -> Result<Option<Objection>, Failure> {
+        let Some(primary) = run.restored_primary() else {
+            return Ok(None);
+        };
+        let reads = RequiredReads {
+            pods: true,
+            members: true,
+            ..RequiredReads::default()
+        };
+        let snapshot =
+            Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
         Ok(find_writer(undo, &snapshot, primary).map(|why| {
             Rule::NotPromoted
                 .unknown(format!("{primary} could become a second primary: {why}"))
@@ -132,17 +200,35 @@ impl Change<'_> {
     async fn plan_undo(&self, run: &Run) -> Result<Plan, Failure> {
         let now = (self.context.now)();
         let undo = planner::undo(run, run_id(now), now);
-        let Some(candidate) = planner::promoting_pod(run) else { return Ok(undo) };
-        let reads = RequiredReads { pods: true, every_node: true, ..RequiredReads::default() };
-        let snapshot = Box::pin(LiveCluster::new(self.cluster, &undo, self.context.now).observe(reads)).await?;
-        let pod = snapshot.pods.iter().find(|pod| pod.meta.uid == candidate.uid && pod.meta.deleting.is_none());
-        let is_up = |name| snapshot.nodes.iter().any(|node| node.name() == name && node.is_ready());
+        let Some(candidate) = planner::promoting_pod(run) else {
+            return Ok(undo);
+        };
+        let reads = RequiredReads {
+            pods: true,
+            every_node: true,
+            ..RequiredReads::default()
+        };
+        let snapshot =
+            Box::pin(LiveCluster::new(self.cluster, &undo, self.context.now).observe(reads))
+                .await?;
+        let pod = snapshot
+            .pods
+            .iter()
+            .find(|pod| pod.meta.uid == candidate.uid && pod.meta.deleting.is_none());
+        let is_up = |name| {
+            snapshot
+                .nodes
+                .iter()
+                .any(|node| node.name() == name && node.is_ready())
+        };
         let runs = pod.and_then(|pod| pod.node.clone()).is_some_and(is_up);
-        Ok(planner::way_back(run, run_id(now), now).filter(|_| !runs).unwrap_or(undo))
+        Ok(planner::way_back(run, run_id(now), now)
+            .filter(|_| !runs)
+            .unwrap_or(undo))
     }
 
-    /// The reasons why an undo must not start. They are checked in advance, because an undo that fails at its first step remains
-    /// unfinished and blocks other changes.
+    /// The reasons why an undo must not start. They are checked in advance, because an undo that
+    /// fails at its first step remains unfinished and blocks other changes.
     async fn undo_objections(
         &self,
         undo: &Plan,
@@ -156,13 +242,28 @@ impl Change<'_> {
         let effects: Vec<_> = undo.steps().map(|step| &step.effect).collect();
         let mut found = Vec::from_iter(self.check_scope(undo, &effects, run, journals).await?);
         found.extend(planner::undo_risks(run, undo));
-        let Ok(accepted) = overrides.accept(found.clone()) else { return Ok(found) };
-        let undo = &Plan { accepted, ..undo.clone() };
-        found.extend(first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await?);
-        let runs = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let Ok(accepted) = overrides.accept(found.clone()) else {
+            return Ok(found);
+        };
+        let undo = &Plan {
+            accepted,
+            ..undo.clone()
+        };
+        found.extend(
+            first_step_blocker(
+                undo,
+                &LiveCluster::new(self.cluster, undo, self.context.now),
+            )
+            .await?,
+        );
+        let runs = journals
+            .runs()
+            .await
+            .map_err(|error| journal_failure(&error))?;
         let position = |id| runs.readable().position(|run| run.plan.id == id);
-        let later =
-            runs.last_promotion().filter(|later| position(later.plan.id.clone()) > position(run.plan.id.clone()));
+        let later = runs
+            .last_promotion()
+            .filter(|later| position(later.plan.id.clone()) > position(run.plan.id.clone()));
         found.extend(later.map(|later| {
             Rule::Changed.permanent(format!(
                 "run {} is out of date: \"{}\" changed the roles afterwards",
@@ -184,48 +285,87 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         if undo.phases.is_empty() {
             close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
-            self.context.conclude(&format!("run {} is ended, and has nothing to undo", run.plan.id));
+            self.context.conclude(&format!(
+                "run {} is ended, and has nothing to undo",
+                run.plan.id
+            ));
             return Ok(());
         }
-        let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
-        let result =
-            Box::pin(self.run_steps(&undo.clone().approve(consent), journal, journals, &Interrupt::default())).await;
+        let journal = journals
+            .open(undo.clone(), Some(run))
+            .await
+            .map_err(|error| journal_failure(&error))?;
+        let result = Box::pin(self.run_steps(
+            &undo.clone().approve(consent),
+            journal,
+            journals,
+            &Interrupt::default(),
+        ))
+        .await;
         if result.is_err() {
             self.close_if_too_late(&undo, journals).await;
         }
         result
     }
 
-    /// Closes an undo whose run has passed its point of no return, so that `resume` continues the original run. If that fails,
-    /// `undo --abandon` does the same.
-    pub(in crate::commands) async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
-        let Goal::Undo { of } = &undo.goal else { return };
+    /// Closes an undo whose run has passed its point of no return, so that `resume` continues the
+    /// original run. If that fails, `undo --abandon` does the same.
+    pub(in crate::commands) async fn close_if_too_late(
+        &self,
+        undo: &Plan,
+        journals: &Journals<'_>,
+    ) {
+        let Goal::Undo { of } = &undo.goal else {
+            return;
+        };
         if let Ok(found) = journals.runs().await
-            && found.readable().any(|run| run.plan.id == *of && run.has_started_point_of_no_return())
-            && let Some(run) = found.readable().find(|run| run.plan.id == undo.id && run.steps_done() == 0)
-            && let Ok(Some(_)) = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await
+            && found
+                .readable()
+                .any(|run| run.plan.id == *of && run.has_started_point_of_no_return())
+            && let Some(run) = found
+                .readable()
+                .find(|run| run.plan.id == undo.id && run.steps_done() == 0)
+            && let Ok(Some(_)) = first_step_blocker(
+                undo,
+                &LiveCluster::new(self.cluster, undo, self.context.now),
+            )
+            .await
             && close(run, JournalEvent::Abandoned, journals).await.is_ok()
         {
-            self.context
-                .ui
-                .warn("the run has passed its point of no return in the meantime: only `resume` is possible");
+            self.context.ui.warn(
+                "the run has passed its point of no return in the meantime: only `resume` is \
+                 possible",
+            );
         }
     }
 
-    /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and its changes stay.
-    pub(in crate::commands) async fn abandon(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+    /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and its
+    /// changes stay.
+    pub(in crate::commands) async fn abandon(
+        &self,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
+            .await?;
         self.require_no_terminating_claim(run, journals).await?;
         if !self.applies_changes() {
             return Ok(());
         }
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
-        self.context.conclude(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
+        self.context.conclude(&format!(
+            "run {} is abandoned: its remaining steps will not run",
+            run.plan.id
+        ));
         if let Goal::Undo { .. } = run.plan.goal {
-            let remaining = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+            let remaining = run
+                .plan
+                .steps()
+                .enumerate()
+                .filter(|(index, _)| run.progress(*index) != Progress::Done);
             remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
         } else {
             for effect in run.lasting_effects() {
@@ -233,7 +373,10 @@ impl Change<'_> {
             }
         }
         let workload = &journals.workload;
-        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let found = journals
+            .runs()
+            .await
+            .map_err(|error| journal_failure(&error))?;
         if let Some(original) = found.unfinished() {
             ui.status(&format!(
                 "run {} is still unfinished: {}",
@@ -243,28 +386,59 @@ impl Change<'_> {
         }
         ui.status(&format!(
             "`{}` shows what needs to be repaired",
-            kubectl("stateful status {} -n {}", &[&workload.name, &workload.namespace])
+            kubectl(
+                "stateful status {} -n {}",
+                &[&workload.name, &workload.namespace]
+            )
         ));
         Ok(())
     }
 
-    /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes afterwards.
-    async fn require_no_terminating_claim(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let is_half_done = run.plan.rebindings().any(|(step, _)| run.progress(step) != Progress::Done);
+    /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes
+    /// afterwards.
+    async fn require_no_terminating_claim(
+        &self,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let is_half_done = run
+            .plan
+            .rebindings()
+            .any(|(step, _)| run.progress(step) != Progress::Done);
         if run.irreversible_reason().is_some() && is_half_done {
             let (workload, location) = (&journals.workload, journals.location);
-            let failure = Failure::refused("the volumes are half exchanged, and no other command could bind them");
-            return Err(failure.hint(resume_hint(workload, location)).hint(undo_hint(workload, location)));
+            let failure = Failure::refused(
+                "the volumes are half exchanged, and no other command could bind them",
+            );
+            return Err(failure
+                .hint(resume_hint(workload, location))
+                .hint(undo_hint(workload, location)));
         }
-        let swap = run.plan.stage(Stage::Swap).or(run.plan.stage(Stage::SwapBack));
-        let Some((_, relocation)) = swap.filter(|(step, _)| run.progress(*step) == Progress::Began) else {
+        let swap = run
+            .plan
+            .stage(Stage::Swap)
+            .or(run.plan.stage(Stage::SwapBack));
+        let Some((_, relocation)) = swap.filter(|(step, _)| run.progress(*step) == Progress::Began)
+        else {
             return Ok(());
         };
-        let reads = RequiredReads { claims: true, ..RequiredReads::default() };
-        let snapshot = Box::pin(LiveCluster::new(self.cluster, &run.plan, self.context.now).observe(reads)).await?;
-        let mut claims = snapshot.claims.iter().filter(|claim| claim.meta.deleting.is_some());
-        let Some(claim) = claims.find(|claim| relocation.claims.iter().any(|one| one.claim.name == claim.meta.name))
-        else {
+        let reads = RequiredReads {
+            claims: true,
+            ..RequiredReads::default()
+        };
+        let snapshot =
+            Box::pin(LiveCluster::new(self.cluster, &run.plan, self.context.now).observe(reads))
+                .await?;
+        let mut claims = snapshot
+            .claims
+            .iter()
+            .filter(|claim| claim.meta.deleting.is_some());
+        let Some(claim) = claims.find(|claim| {
+            relocation
+                .claims
+                .iter()
+                .any(|one| one.claim.name == claim.meta.name)
+        }) else {
             return Ok(());
         };
         let why = format!(
@@ -273,50 +447,106 @@ impl Change<'_> {
         );
         let (workload, location) = (&journals.workload, journals.location);
         let failure = Failure::refused(why).hint(resume_hint(workload, location));
-        Err(if run.is_closed() { failure } else { failure.hint(undo_hint(workload, location)) })
+        Err(if run.is_closed() {
+            failure
+        } else {
+            failure.hint(undo_hint(workload, location))
+        })
     }
 
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
-    pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+    pub(super) async fn roll_back(
+        &self,
+        stop: &StopReason,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
         // `resume` still continues its sequence after this.
-        let undo = self.plan_undo(run).await.map_err(|_| self.stop_failure(stop, run, journals))?;
-        let undo = Plan { part_of: run.plan.part_of.clone(), ..undo };
-        // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
+        let undo = self
+            .plan_undo(run)
+            .await
+            .map_err(|_| self.stop_failure(stop, run, journals))?;
+        let undo = Plan {
+            part_of: run.plan.part_of.clone(),
+            ..undo
+        };
+        // Runs often stop because a member has failed. The unknown role of that member must not
+        // prevent restoring the primary.
         let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
             planner::writable_replica
         } else {
             planner::possible_other_primary
         };
-        match self.undo_objections(&undo, run, (find_writer, &Overrides::default()), journals).await.as_deref() {
+        match self
+            .undo_objections(&undo, run, (find_writer, &Overrides::default()), journals)
+            .await
+            .as_deref()
+        {
             Ok([]) => {}
             Ok([Objection { measured: why, .. }, ..]) => {
-                self.context.ui.warn(&format!("the run is not undone automatically: {why}"));
+                self.context
+                    .ui
+                    .warn(&format!("the run is not undone automatically: {why}"));
                 return Err(self.stop_failure(stop, run, journals));
             }
             Err(_) => return Err(self.stop_failure(stop, run, journals)),
         }
         let (kind, message) = super::report::describe_stop(stop, run);
-        self.context.ui.warn(&format!("{message}; undoing all steps"));
+        self.context
+            .ui
+            .warn(&format!("{message}; undoing all steps"));
         // The timeout that stopped the run must not stop its undo.
-        let change = Change { args: &ChangeArgs { timeout: None, ..self.args.clone() }, ..*self };
+        let change = Change {
+            args: &ChangeArgs {
+                timeout: None,
+                ..self.args.clone()
+            },
+            ..*self
+        };
         Box::pin(change.execute_undo(undo, run, Consent::Earlier, journals)).await?;
-        Err(Failure::new(kind, format!("{message}; all steps were undone")))
+        Err(Failure::new(
+            kind,
+            format!("{message}; all steps were undone"),
+        ))
     }
 }
 
 /// The confirmation of an undo that may leave writes behind on another volume.
 fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
-    let copied = undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty).map(|(_, copy)| &copy.member);
-    let exchanged = undo.rebindings().next().map(|(_, rebinding)| &rebinding.member);
-    let member = copied.or(exchanged).filter(|_| undo.volume == Some(VolumeChoice::Old))?;
-    let statement =
-        format!("{member} is evicted if it runs, and restarts without the data that it has written to other volumes");
-    Some(Confirmation { statement, word: member.to_string() })
+    let copied = undo
+        .stage(Stage::SwapBack)
+        .filter(|(_, copy)| !copy.empty)
+        .map(|(_, copy)| &copy.member);
+    let exchanged = undo
+        .rebindings()
+        .next()
+        .map(|(_, rebinding)| &rebinding.member);
+    let member = copied
+        .or(exchanged)
+        .filter(|_| undo.volume == Some(VolumeChoice::Old))?;
+    let statement = format!(
+        "{member} is evicted if it runs, and restarts without the data that it has written to \
+         other volumes"
+    );
+    Some(Confirmation {
+        statement,
+        word: member.to_string(),
+    })
 }
 
-/// Ends a run without executing anything. It takes the lock, which stops any other process that is still executing the run.
-pub(super) async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
-    journals.reopen(run, event).await.map_err(|error| journal_failure(&error))?.close().await;
+/// Ends a run without executing anything. It takes the lock, which stops any other process that is
+/// still executing the run.
+pub(super) async fn close(
+    run: &Run,
+    event: JournalEvent,
+    journals: &Journals<'_>,
+) -> Result<(), Failure> {
+    journals
+        .reopen(run, event)
+        .await
+        .map_err(|error| journal_failure(&error))?
+        .close()
+        .await;
     Ok(())
 }
 
@@ -325,7 +555,10 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
     let must_not_wait = run.on_interruption() != OnInterruption::Resume;
     match stop {
         StopReason::Failed { step, .. } => {
-            let rolls_back = run.plan.phase_of(*step).is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
+            let rolls_back = run
+                .plan
+                .phase_of(*step)
+                .is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
             must_not_wait || rolls_back && run.irreversible_reason().is_none()
         }
         StopReason::Interrupted { .. } => must_not_wait,
@@ -335,31 +568,61 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
 
 /// Whether a run that has stopped has achieved its goal, and only failed to bring a member back.
 pub(super) fn should_conclude(run: &Run, stop: &StopReason) -> bool {
-    let (StopReason::Failed { step, .. } | StopReason::Interrupted { step, .. }) = stop else { return false };
-    run.plan.phase_of(*step).is_some_and(|phase| phase.on_failure == OnFailure::Conclude)
+    let (StopReason::Failed { step, .. } | StopReason::Interrupted { step, .. }) = stop else {
+        return false;
+    };
+    run.plan
+        .phase_of(*step)
+        .is_some_and(|phase| phase.on_failure == OnFailure::Conclude)
 }
 
 impl Change<'_> {
     /// Ends a promotion whose last steps have not brought a member back.
-    pub(super) async fn conclude(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+    pub(super) async fn conclude(
+        &self,
+        stop: &StopReason,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
         close(run, JournalEvent::Finished, journals).await?;
-        let ((kind, message), set, ui) =
-            (super::report::describe_stop(stop, run), &run.plan.workload, &self.context.ui);
+        let ((kind, message), set, ui) = (
+            super::report::describe_stop(stop, run),
+            &run.plan.workload,
+            &self.context.ui,
+        );
         ui.print_stderr(&plan::ways_back(&run.plan, &ui.stderr_screen()));
         let rejoining = run.plan.steps().find_map(|step| {
-            if let Effect::Fence { member, fenced: false, .. } = &step.effect { Some(member) } else { None }
+            if let Effect::Fence {
+                member,
+                fenced: false,
+                ..
+            } = &step.effect
+            {
+                Some(member)
+            } else {
+                None
+            }
         });
         let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
-        let failure =
-            Failure::new(kind, format!("{} is done, but a member has not rejoined: {message}", run.plan.goal));
+        let failure = Failure::new(
+            kind,
+            format!(
+                "{} is done, but a member has not rejoined: {message}",
+                run.plan.goal
+            ),
+        );
         let rebuild = rejoining.map(|pod| {
             let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
             format!("give {pod} a new volume, and keep the old one: `{rebuild}`")
         });
-        Err(rebuild.into_iter().fold(failure, Failure::hint).hint(format!("`{status}` shows its state")))
+        Err(rebuild
+            .into_iter()
+            .fold(failure, Failure::hint)
+            .hint(format!("`{status}` shows its state")))
     }
 
-    /// Ends the run of a member that did not come back. It has nothing to revert, and must not block the repair.
+    /// Ends the run of a member that did not come back. It has nothing to revert, and must not
+    /// block the repair.
     pub(super) async fn close_failed_restart(
         &self,
         run: &Run,
@@ -367,30 +630,63 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Abandoned, journals).await?;
-        let effect =
-            if run.plan.goal == Goal::Resize(Resized::Volumes) { "PVC was changed" } else { "member was restarted" };
+        let effect = if run.plan.goal == Goal::Resize(Resized::Volumes) {
+            "PVC was changed"
+        } else {
+            "member was restarted"
+        };
         let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
-        let status = kubectl("stateful status {} -n {}", &[&run.plan.workload.name, &run.plan.workload.namespace]);
-        Err(Failure::new(FailureKind::Stopped, message).hint(format!("first see what to repair with `{status}`")))
+        let status = kubectl(
+            "stateful status {} -n {}",
+            &[&run.plan.workload.name, &run.plan.workload.namespace],
+        );
+        Err(Failure::new(FailureKind::Stopped, message)
+            .hint(format!("first see what to repair with `{status}`")))
     }
 
     /// Ends an interrupted restart, or explains why a finished one cannot be undone.
-    pub(super) async fn undo_restart(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let WorkloadRef { name, namespace, .. } = &journals.workload;
-        let back = run.plan.rolling().filter(|rolling| rolling.kind.is_rollout()).map(|_| {
-            let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
-            format!("`rollout --to-revision` returns to an earlier template; `{history}` lists them")
-        });
-        let uncordon =
-            |drain: &Drain| format!("`{}` lets its members start again", kubectl("uncordon {}", &[&drain.node]));
+    pub(super) async fn undo_restart(
+        &self,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let WorkloadRef {
+            name, namespace, ..
+        } = &journals.workload;
+        let back = run
+            .plan
+            .rolling()
+            .filter(|rolling| rolling.kind.is_rollout())
+            .map(|_| {
+                let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
+                format!(
+                    "`rollout --to-revision` returns to an earlier template; `{history}` lists them"
+                )
+            });
+        let uncordon = |drain: &Drain| {
+            format!(
+                "`{}` lets its members start again",
+                kubectl("uncordon {}", &[&drain.node])
+            )
+        };
         let back = back.or(run.plan.drain().map(uncordon));
         if !run.is_unfinished() {
             let message = format!("\"{}\" cannot be undone", run.plan.goal);
-            return Err(back.into_iter().fold(Failure::refused(message), Failure::hint));
+            return Err(back
+                .into_iter()
+                .fold(Failure::refused(message), Failure::hint));
         }
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
+            .await?;
         if self.applies_changes() {
-            close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
+            close(
+                run,
+                JournalEvent::Undone {
+                    by: run_id((self.context.now)()),
+                },
+                journals,
+            )
+            .await?;
         }
         let ui = &self.context.ui;
         let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
@@ -398,8 +694,15 @@ impl Change<'_> {
         } else {
             "deleted pods are recreated, and no others restart"
         };
-        let ends = if self.applies_changes() { "is ended" } else { "would be ended" };
-        self.context.conclude(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
+        let ends = if self.applies_changes() {
+            "is ended"
+        } else {
+            "would be ended"
+        };
+        self.context.conclude(&format!(
+            "run {} {ends}, and has nothing to revert: {state}",
+            run.plan.id
+        ));
         ui.hint("repeat its command to start again");
         back.inspect(|hint| ui.hint(hint));
         Ok(())

@@ -16,7 +16,10 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, Pod, Snapshot};
 use crate::phrase;
-use crate::plan::{Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
+use crate::plan::{
+    Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage,
+    WorkloadRef,
+};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
 use crate::view::{Screen, event, plan, refusal, restart};
@@ -37,25 +40,49 @@ pub(super) enum Reported {
 
 impl Change<'_> {
     /// Creates an Event for the StatefulSet with the result of the run.
-    pub(super) async fn record_event(&self, outcome: &Result<(), StopReason>, run: &Run, journals: &Journals<'_>) {
+    pub(super) async fn record_event(
+        &self,
+        outcome: &Result<(), StopReason>,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) {
         let Plan { goal, id, .. } = &run.plan;
         let done = format!("{}/{} steps", run.steps_done(), run.plan.step_count());
         let (reason, message, warning) = match outcome {
-            Ok(()) => ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.author), false),
+            Ok(()) => (
+                "Changed",
+                format!("{goal} done, {done}, by {} (run {id})", journals.author),
+                false,
+            ),
             Err(stop) => {
                 let why = match stop {
                     StopReason::Interrupted { .. } => "interrupted".to_owned(),
                     StopReason::Failed { why, .. } => why.clone(),
                     StopReason::Journal { why, .. } => why.to_string(),
                 };
-                ("Stopped", format!("{goal} stopped, {done}, by {} (run {id}): {why}", journals.author), true)
+                (
+                    "Stopped",
+                    format!(
+                        "{goal} stopped, {done}, by {} (run {id}): {why}",
+                        journals.author
+                    ),
+                    true,
+                )
             }
         };
-        statefulset::record_event(self.cluster, &journals.workload, reason, &message, warning, (self.context.now)())
-            .await;
+        statefulset::record_event(
+            self.cluster,
+            &journals.workload,
+            reason,
+            &message,
+            warning,
+            (self.context.now)(),
+        )
+        .await;
     }
 
-    /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it prints a line for each change.
+    /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it
+    /// prints a line for each change.
     pub(super) fn report(
         &self,
         event: &Event,
@@ -70,24 +97,38 @@ impl Change<'_> {
 
         let is_brief = has_one_line(plan) && self.args.detail() == plan::Detail::Effect;
         let line = event::line(event, plan, !is_brief);
-        let line = if is_brief { namespace_prefix(plan) + &line } else { line };
+        let line = if is_brief {
+            namespace_prefix(plan) + &line
+        } else {
+            line
+        };
         match event {
             Event::Done { .. } if is_brief => {}
             Event::Done { step, .. } => {
                 self.context.ui.status(&line);
-                event::service_restored(*step, plan, (self.context.now)()).inspect(|line| self.context.ui.status(line));
+                event::service_restored(*step, plan, (self.context.now)())
+                    .inspect(|line| self.context.ui.status(line));
             }
             Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
-            Event::Waiting { progress: measured, .. } if self.context.ui.shows_progress() => {
+            Event::Waiting {
+                progress: measured, ..
+            } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
             }
             Event::Started { .. } if is_brief => {}
             Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
             Event::Started { .. } | Event::Retrying { .. } => self.context.ui.status(&line),
-            Event::Waiting { step, why, progress: measured, .. } => {
+            Event::Waiting {
+                step,
+                why,
+                progress: measured,
+                ..
+            } => {
                 let state = measured.map_or_else(
                     || Reported::Reason(why.clone()),
-                    |Amount { done, total }| Reported::Tenths(*step, done.saturating_mul(10) / total.max(1)),
+                    |Amount { done, total }| {
+                        Reported::Tenths(*step, done.saturating_mul(10) / total.max(1))
+                    },
                 );
                 if last_reported.replace(Some(state.clone())) != Some(state) {
                     self.context.ui.status(&line);
@@ -102,11 +143,23 @@ impl Change<'_> {
             self.context.print_run(plan, write_pause_duration(run));
             return Ok(());
         }
-        let deleted = plan.steps().filter_map(|step| step.effect.deleted_storage());
-        let deleted: Vec<String> = deleted.map(|(kind, object)| format!("{kind}/{}", object.name)).collect();
-        let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
+        let deleted = plan
+            .steps()
+            .filter_map(|step| step.effect.deleted_storage());
+        let deleted: Vec<String> = deleted
+            .map(|(kind, object)| format!("{kind}/{}", object.name))
+            .collect();
+        let deleted = if deleted.is_empty() {
+            String::new()
+        } else {
+            format!("; deleted {}", phrase::list(&deleted))
+        };
         let text = if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) {
-            format!("{}{}\n", namespace_prefix(plan), restart::result(run, write_pause_duration(run)))
+            format!(
+                "{}{}\n",
+                namespace_prefix(plan),
+                restart::result(run, write_pause_duration(run))
+            )
         } else {
             format!(
                 "statefulset/{} in namespace {}: {} done{}{deleted}\n",
@@ -129,9 +182,22 @@ impl Change<'_> {
         let ui = &self.context.ui;
         // These runs are planned as they go, so their notes may not have been shown.
         let is_new = plan.rolling().is_some() || matches!(plan.goal, Goal::Undo { .. });
-        ui.print_stderr(&plan::notes(if is_new { &plan.notes } else { &plan.cleanup_notes }, &ui.stderr_screen()));
-        if ui.shows_progress() && plan.part_of.is_none() && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions) {
-            let criteria = Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
+        ui.print_stderr(&plan::notes(
+            if is_new {
+                &plan.notes
+            } else {
+                &plan.cleanup_notes
+            },
+            &ui.stderr_screen(),
+        ));
+        if ui.shows_progress()
+            && plan.part_of.is_none()
+            && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions)
+        {
+            let criteria = Criteria {
+                max_lag_bytes: plan.max_lag_bytes,
+                engine: Some(plan.engine.clone()),
+            };
             match self.read_settled(plan, &criteria).await {
                 Ok(snapshot) => self.show_state(&snapshot, &criteria),
                 Err(failure) => ui.warn(&format!("the new state is unknown: {}", failure.message)),
@@ -141,12 +207,20 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Reads the database after a run. A member that serves again is ready only with its next readiness probe.
+    /// Reads the database after a run. A member that serves again is ready only with its next
+    /// readiness probe.
     async fn read_settled(&self, plan: &Plan, criteria: &Criteria) -> Result<Snapshot, Failure> {
         let deadline = Instant::now() + PROBE_PERIOD;
         loop {
-            let snapshot = PlanInput::of(plan).read(self.context, self.cluster, criteria).await?;
-            let is_member = |pod: &&Pod| snapshot.workloads.iter().any(|set| set.has_member(&pod.meta.name));
+            let snapshot = PlanInput::of(plan)
+                .read(self.context, self.cluster, criteria)
+                .await?;
+            let is_member = |pod: &&Pod| {
+                snapshot
+                    .workloads
+                    .iter()
+                    .any(|set| set.has_member(&pod.meta.name))
+            };
             if snapshot.pods.iter().filter(is_member).all(Pod::is_ready)
                 || !plan.absent.is_empty()
                 || Instant::now() >= deadline
@@ -162,38 +236,74 @@ impl Change<'_> {
         let ui = &self.context.ui;
         for sets in snapshot.databases().iter().filter(|_| ui.shows_progress()) {
             let reports = Report::of_sets(Analysis::new(snapshot, criteria).database(sets).sets);
-            ui.print_stderr(&crate::view::status::render_state(&reports, &ui.stderr_screen()));
+            ui.print_stderr(&crate::view::status::render_state(
+                &reports,
+                &ui.stderr_screen(),
+            ));
         }
     }
 
-    pub(super) fn stop_failure(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Failure {
+    pub(super) fn stop_failure(
+        &self,
+        stop: &StopReason,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Failure {
         let (kind, message) = describe_stop(stop, run);
-        if let StopReason::Journal { why: JournalError::TakenOver | JournalError::Locked { .. }, .. } = stop {
-            let WorkloadRef { name, namespace, .. } = &journals.workload;
+        if let StopReason::Journal {
+            why: JournalError::TakenOver | JournalError::Locked { .. },
+            ..
+        } = stop
+        {
+            let WorkloadRef {
+                name, namespace, ..
+            } = &journals.workload;
             let hint = format!(
                 "`{}` shows the state of the run",
                 phrase::kubectl("stateful history {} -n {}", &[name, namespace])
             );
             return Failure::new(kind, message).hint(hint);
         }
-        self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
-        if let Some((swap, relocation)) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)
-            && run.plan.downtime().is_some_and(|steps| run.progress(*steps.start()) == StepProgress::Done)
+        self.context
+            .ui
+            .print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
+        if let Some((swap, relocation)) = run
+            .plan
+            .stage(Stage::Swap)
+            .filter(|(_, relocation)| !relocation.empty)
+            && run
+                .plan
+                .downtime()
+                .is_some_and(|steps| run.progress(*steps.start()) == StepProgress::Done)
             && run.progress(swap) != StepProgress::Done
         {
-            self.context
-                .ui
-                .warn(&format!("if {} is down, it stays down until you run `resume` or `undo`", relocation.member));
+            self.context.ui.warn(&format!(
+                "if {} is down, it stays down until you run `resume` or `undo`",
+                relocation.member
+            ));
         }
-        if run.plan.is_recreation() && run.has_started_point_of_no_return() && run.irreversible_reason().is_none() {
-            self.context.ui.warn("if the StatefulSet is deleted, its pods have no controller until you run `resume`");
+        if run.plan.is_recreation()
+            && run.has_started_point_of_no_return()
+            && run.irreversible_reason().is_none()
+        {
+            self.context.ui.warn(
+                "if the StatefulSet is deleted, its pods have no controller until you run `resume`",
+            );
         }
-        with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
+        with_recovery_hints(
+            Failure::new(kind, message),
+            Some(run),
+            &journals.workload,
+            journals.location,
+        )
     }
 
     /// Converts a refusal to an error with the headline and the reasons.
     pub(in crate::commands) fn refusal_failure(&self, refused: &Refusal) -> Failure {
-        let screen = Screen { colour: false, ..self.context.ui.stderr_screen() };
+        let screen = Screen {
+            colour: false,
+            ..self.context.ui.stderr_screen()
+        };
         let reasons = refusal::refusal(refused, &screen);
         let message = format!("refused, nothing was changed: {}", refused.operation);
         Failure {
@@ -208,12 +318,25 @@ impl Change<'_> {
 pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, String) {
     let steps = run.plan.step_count();
     let at = |step: usize, why: &dyn std::fmt::Display| {
-        (FailureKind::Stopped, format!("stopped at step {} of {steps}: {why}", (step + 1).min(steps)))
+        (
+            FailureKind::Stopped,
+            format!(
+                "stopped at step {} of {steps}: {why}",
+                (step + 1).min(steps)
+            ),
+        )
     };
     match stop {
         StopReason::Interrupted { step, wait_reason } => {
-            let wait_reason = if wait_reason.is_empty() { String::new() } else { format!(", while {wait_reason}") };
-            (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{wait_reason}", step + 1))
+            let wait_reason = if wait_reason.is_empty() {
+                String::new()
+            } else {
+                format!(", while {wait_reason}")
+            };
+            (
+                FailureKind::Interrupted,
+                format!("interrupted at step {} of {steps}{wait_reason}", step + 1),
+            )
         }
         StopReason::Failed { step, why } => at(*step, why),
         StopReason::Journal { step, why } => at(*step, why),
@@ -225,43 +348,82 @@ fn write_pause_duration(run: &Run) -> Option<Duration> {
     // In a failover, writes have stopped before the run.
     let is_failover = matches!(run.plan.goal, Goal::Exchange { failover: true, .. });
     let (first, last) = run.plan.outage().filter(|_| !is_failover)?.into_inner();
-    let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);
-    let (first, last) = (at(&JournalEvent::Began { step: first })?, at(&JournalEvent::Done { step: last })?);
+    let at = |event: &JournalEvent| {
+        run.entries
+            .iter()
+            .find(|entry| entry.event == *event)
+            .map(|entry| entry.at)
+    };
+    let (first, last) = (
+        at(&JournalEvent::Began { step: first })?,
+        at(&JournalEvent::Done { step: last })?,
+    );
     Duration::try_from(last.duration_since(first)).ok()
 }
 
-/// The failure of a run whose StatefulSet was deleted, with the commands that remove what it has left on nodes.
+/// The failure of a run whose StatefulSet was deleted, with the commands that remove what it has
+/// left on nodes.
 pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
     let (kind, message) = describe_stop(stop, run);
     let id = run.plan.original_run();
     let hint = |effect: &Effect| {
         let free = |command: String| Some(format!("let pods start on its node again: `{command}`"));
-        if let Effect::Cordon { node, cordoned: true } = effect {
+        if let Effect::Cordon {
+            node,
+            cordoned: true,
+        } = effect
+        {
             return free(phrase::kubectl("uncordon {}", &[&node.name]));
         }
-        let Effect::Relocate { stage, relocation } = effect else { return None };
+        let Effect::Relocate { stage, relocation } = effect else {
+            return None;
+        };
         let source = &relocation.source.node.name;
         if *stage == Stage::Prepare {
-            let list =
-                phrase::kubectl("get pods,pvc,pv -l {}={} -n {}", &[&HELPER_LABEL, id, &run.plan.workload.namespace]);
+            let list = phrase::kubectl(
+                "get pods,pvc,pv -l {}={} -n {}",
+                &[&HELPER_LABEL, id, &run.plan.workload.namespace],
+            );
             Some(format!("all volumes are kept; `{list}` lists the copies"))
         } else if *stage == Stage::Cordon {
             free(phrase::kubectl("uncordon {}", &[source]))
         } else if *stage == Stage::BlockNode {
-            free(phrase::kubectl("taint nodes {} {}-", &[source, &id.relocation_taint()]))
+            free(phrase::kubectl(
+                "taint nodes {} {}-",
+                &[source, &id.relocation_taint()],
+            ))
         } else if *stage == Stage::Reserve && !relocation.is_in_place() {
-            free(phrase::kubectl("taint nodes {} {}-", &[&relocation.target.node.name, &id.relocation_taint()]))
+            free(phrase::kubectl(
+                "taint nodes {} {}-",
+                &[&relocation.target.node.name, &id.relocation_taint()],
+            ))
         } else {
             None
         }
     };
-    let is_unblocked =
-        run.plan.stage(Stage::UnblockNode).is_some_and(|(step, _)| run.progress(step) == StepProgress::Done);
+    let is_unblocked = run
+        .plan
+        .stage(Stage::UnblockNode)
+        .is_some_and(|(step, _)| run.progress(step) == StepProgress::Done);
     let is_removed = |effect: &&Effect| {
-        is_unblocked && matches!(effect, Effect::Relocate { stage: Stage::BlockNode | Stage::Reserve, .. })
+        is_unblocked
+            && matches!(
+                effect,
+                Effect::Relocate {
+                    stage: Stage::BlockNode | Stage::Reserve,
+                    ..
+                }
+            )
     };
-    let started = run.plan.steps().enumerate().filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
-    let hints = started.map(|(_, step)| &step.effect).filter(|effect| !is_removed(effect)).filter_map(hint);
+    let started = run
+        .plan
+        .steps()
+        .enumerate()
+        .filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
+    let hints = started
+        .map(|(_, step)| &step.effect)
+        .filter(|effect| !is_removed(effect))
+        .filter_map(hint);
     hints.fold(Failure::new(kind, message), Failure::hint)
 }
 
@@ -273,5 +435,9 @@ fn has_one_line(plan: &Plan) -> bool {
 /// The runs of a drain are in several namespaces.
 fn namespace_prefix(plan: &Plan) -> String {
     let is_needed = plan.drain().is_some() && !matches!(plan.goal, Goal::Cordon { .. });
-    if is_needed { format!("{}: ", plan.workload.namespace) } else { String::new() }
+    if is_needed {
+        format!("{}: ", plan.workload.namespace)
+    } else {
+        String::new()
+    }
 }

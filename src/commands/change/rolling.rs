@@ -1,4 +1,5 @@
-//! Runs a rolling restart: shows all its actions, asks once, and then plans and runs one after another.
+//! Runs a rolling restart: shows all its actions, asks once, and then plans and runs one after
+//! another.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(125);
 
 /// The note of every outline that restarts a member.
-const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps and Secrets; a wrong role or data directory there is not detected in advance";
+const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps \
+    and Secrets; a wrong role or data directory there is not detected in advance";
 
 /// The step of each migration that concerns other users.
 const MIGRATION_TAINT: &str = "while a member is down, a taint keeps new pods off its node";
@@ -68,11 +70,22 @@ impl Rolling<'_> {
             Some(first) => change.plan_snapshots(first).await?,
             None => None,
         };
-        outline.actions.splice(..0, snapshots.clone().map(view::restart::Action::of));
-        let Some(consent) = self.confirm(&outline, journals).await? else { return Ok(()) };
-        let rollout = kubectl("stateful rollout {} -n {}", &[&set.meta.name, &set.meta.namespace]);
-        let hint =
-            self.restart.rolling.kind.is_rollout().then(|| format!("`{rollout}` shows the state of the rollout"));
+        outline
+            .actions
+            .splice(..0, snapshots.clone().map(view::restart::Action::of));
+        let Some(consent) = self.confirm(&outline, journals).await? else {
+            return Ok(());
+        };
+        let rollout = kubectl(
+            "stateful rollout {} -n {}",
+            &[&set.meta.name, &set.meta.namespace],
+        );
+        let hint = self
+            .restart
+            .rolling
+            .kind
+            .is_rollout()
+            .then(|| format!("`{rollout}` shows the state of the rollout"));
         let mut runs = Confirmed {
             rolling: self.with_overrides(Overrides::Shown(outline.accepted)),
             given: self.restart.overrides,
@@ -85,39 +98,74 @@ impl Rolling<'_> {
             has_expanded: false,
         };
         let started = Instant::now();
-        Box::pin(change.drive(&mut runs, journals, interrupt)).await.map_err(|failure| {
-            let has_started = matches!(failure.kind, FailureKind::Stopped | FailureKind::Interrupted);
-            hint.into_iter().filter(|_| has_started).fold(failure, Failure::hint)
-        })?;
+        Box::pin(change.drive(&mut runs, journals, interrupt))
+            .await
+            .map_err(|failure| {
+                let has_started = matches!(
+                    failure.kind,
+                    FailureKind::Stopped | FailureKind::Interrupted
+                );
+                hint.into_iter()
+                    .filter(|_| has_started)
+                    .fold(failure, Failure::hint)
+            })?;
         runs.rolling.report_end(&runs.snapshot, started.elapsed())
     }
 
     fn with_overrides(&self, overrides: Overrides) -> Self {
-        Self { restart: Restart { overrides, ..self.restart.clone() }, ..*self }
+        Self {
+            restart: Restart {
+                overrides,
+                ..self.restart.clone()
+            },
+            ..*self
+        }
     }
 
     /// Checks the permissions for all actions, and asks; `None` in a dry run.
-    async fn confirm(&self, outline: &Outline, journals: &Journals<'_>) -> Result<Option<Consent>, Failure> {
+    async fn confirm(
+        &self,
+        outline: &Outline,
+        journals: &Journals<'_>,
+    ) -> Result<Option<Consent>, Failure> {
         let change = self.change;
         if let Some(first) = outline.plans().next() {
             let phases = outline.plans().flat_map(|plan| plan.phases.clone());
-            change.check_permissions(&first.clone().with_phases(phases), journals).await?;
+            change
+                .check_permissions(&first.clone().with_phases(phases), journals)
+                .await?;
             // An admission webhook must not refuse the template after the volumes have grown.
-            for plan in outline.plans().filter(|plan| matches!(plan.goal, Goal::Resize(_))) {
+            for plan in outline
+                .plans()
+                .filter(|plan| matches!(plan.goal, Goal::Resize(_)))
+            {
                 change.validate_on_server(plan).await?;
             }
         }
-        let WorkloadRef { name, namespace, .. } = &journals.workload;
-        let question = format!("run this {} on statefulset/{name}", self.restart.rolling.kind.noun());
-        change.confirm_outline(outline, &question, &change.place([namespace])).await
+        let WorkloadRef {
+            name, namespace, ..
+        } = &journals.workload;
+        let question = format!(
+            "run this {} on statefulset/{name}",
+            self.restart.rolling.kind.noun()
+        );
+        change
+            .confirm_outline(outline, &question, &change.place([namespace]))
+            .await
     }
 
     pub(super) fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
-        Ok(self.input.situation(snapshot, self.criteria)?.set_of(self.input.name.as_str()))
+        Ok(self
+            .input
+            .situation(snapshot, self.criteria)?
+            .set_of(self.input.name.as_str()))
     }
 
     fn schedule(&self, snapshot: &Snapshot) -> Result<Result<Schedule, Refusal>, Failure> {
-        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart))
+        Ok(planner::outline(
+            &self.input.situation(snapshot, self.criteria)?,
+            &self.restart,
+        ))
     }
 
     /// Plans an action from a snapshot; `None` if its candidate is not known yet.
@@ -133,7 +181,9 @@ impl Rolling<'_> {
             Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
         } else if let (Action::Recreate, Some(storage)) = (action, storage) {
             Some(self.plan_recreation(snapshot, storage).await?)
-        } else if let (Action::Restart { pod, .. }, Some(storage), RestartKind::Migration) = (action, storage, kind) {
+        } else if let (Action::Restart { pod, .. }, Some(storage), RestartKind::Migration) =
+            (action, storage, kind)
+        {
             Some(Box::pin(self.plan_copy(snapshot, storage, pod, follows_switchover)).await?)
         } else {
             let now = (self.change.context.now)();
@@ -141,7 +191,8 @@ impl Rolling<'_> {
             planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
         };
         let part_of = Some(Sequence::Rolling(self.restart.rolling.remainder()));
-        plan.map(|plan| self.change.complete(Plan { part_of, ..plan })).transpose()
+        plan.map(|plan| self.change.complete(Plan { part_of, ..plan }))
+            .transpose()
     }
 
     async fn outline(
@@ -154,7 +205,10 @@ impl Rolling<'_> {
         let (mut shown, mut follows_switchover) = (Vec::<view::restart::Action>::new(), false);
         for action in actions {
             if let Action::Restart { pod, .. } = action
-                && shown.last().and_then(|last| last.plan.as_ref()).is_some_and(|plan| plan.deletes_pod(pod))
+                && shown
+                    .last()
+                    .and_then(|last| last.plan.as_ref())
+                    .is_some_and(|plan| plan.deletes_pod(pod))
             {
                 shown.push(view::restart::Action {
                     description: format!("{action}, during the switchover"),
@@ -165,9 +219,10 @@ impl Rolling<'_> {
             let plan = self.plan(snapshot, action, follows_switchover).await?;
             follows_switchover = matches!(action, Action::Switchover { .. });
             let description = match (&plan, action) {
-                (Some(plan), Action::Hold | Action::Release | Action::Expand | Action::Recreate) => {
-                    view::restart::effects(plan)
-                }
+                (
+                    Some(plan),
+                    Action::Hold | Action::Release | Action::Expand | Action::Recreate,
+                ) => view::restart::effects(plan),
                 (_, Action::Restart { .. }) if kind == RestartKind::Migration => {
                     format!("copy the volume, then {action}")
                 }
@@ -179,11 +234,22 @@ impl Rolling<'_> {
             self.check_quotas(snapshot, storage).await?;
         }
         let set = self.workload(snapshot)?;
-        let members = actions.iter().filter(|action| matches!(action, Action::Restart { .. })).count();
-        let is_unverified = shown.iter().flat_map(|action| &action.plan).any(|plan| plan.unverified);
+        let members = actions
+            .iter()
+            .filter(|action| matches!(action, Action::Restart { .. }))
+            .count();
+        let is_unverified = shown
+            .iter()
+            .flat_map(|action| &action.plan)
+            .any(|plan| plan.unverified);
         let operation = match (members, storage) {
             (_, Some(storage)) => {
-                format!("{} of volume {} to {}", kind.noun(), storage.volume.template, storage.volume)
+                format!(
+                    "{} of volume {} to {}",
+                    kind.noun(),
+                    storage.volume.template,
+                    storage.volume
+                )
             }
             (0, _) if kind == RestartKind::Canary => "hold its rollouts".to_owned(),
             (0, _) => "end the hold of its rollouts".to_owned(),
@@ -200,62 +266,129 @@ impl Rolling<'_> {
             findings,
             accepted: accepted
                 .iter()
-                .chain(shown.iter().flat_map(|action| &action.plan).flat_map(|plan| &plan.accepted))
+                .chain(
+                    shown
+                        .iter()
+                        .flat_map(|action| &action.plan)
+                        .flat_map(|plan| &plan.accepted),
+                )
                 .unique()
                 .cloned()
                 .collect(),
             actions: shown,
             notes: self.notes(snapshot, actions, members)?,
-            consequences: consequences(&self.input.situation(snapshot, self.criteria)?, kind, actions),
+            consequences: consequences(
+                &self.input.situation(snapshot, self.criteria)?,
+                kind,
+                actions,
+            ),
         })
     }
 
-    fn notes(&self, snapshot: &Snapshot, actions: &[Action], members: usize) -> Result<Vec<String>, Failure> {
+    fn notes(
+        &self,
+        snapshot: &Snapshot,
+        actions: &[Action],
+        members: usize,
+    ) -> Result<Vec<String>, Failure> {
         let kind = self.restart.rolling.kind;
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
+        let order = if situation.is_ready() {
+            ""
+        } else {
+            "pods that are down are replaced first; then "
+        };
         let notes = [
-            actions.iter().find_map(|action| redundancy_note(&situation, action)),
-            (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
+            actions
+                .iter()
+                .find_map(|action| redundancy_note(&situation, action)),
+            (members > 1).then(|| {
+                format!("{order}one member is down at a time, and is in sync before the next")
+            }),
             (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
-            situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
+            situation
+                .restart_note()
+                .filter(|_| members > 0 && kind != RestartKind::Migration),
             (members > 0 && kind == RestartKind::Migration).then(|| MIGRATION_TAINT.to_owned()),
             (members > 0 && kind == RestartKind::Expansion)
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
-            (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
+            (kind == RestartKind::Canary)
+                .then(|| "other pods keep their revision until the next `rollout`".to_owned()),
         ];
-        Ok(notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect())
+        Ok(notes
+            .into_iter()
+            .flatten()
+            .chain(self.storage_notes(snapshot)?)
+            .collect())
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
-        let Some(storage) = &self.restart.rolling.storage else { return Ok(Vec::new()) };
-        Ok(planner::storage_notes(&self.input.situation(snapshot, self.criteria)?, self.restart.rolling.kind, storage))
+        let Some(storage) = &self.restart.rolling.storage else {
+            return Ok(Vec::new());
+        };
+        Ok(planner::storage_notes(
+            &self.input.situation(snapshot, self.criteria)?,
+            self.restart.rolling.kind,
+            storage,
+        ))
     }
 
     /// Describes the database at the end: "the primary is db-1".
     fn state(&self, snapshot: &Snapshot) -> Result<String, Failure> {
-        let (situation, set) = (self.input.situation(snapshot, self.criteria)?, self.workload(snapshot)?);
+        let (situation, set) = (
+            self.input.situation(snapshot, self.criteria)?,
+            self.workload(snapshot)?,
+        );
         if self.restart.rolling.kind == RestartKind::Canary {
-            let rollout = kubectl("stateful rollout {} -n {}", &[&set.database_name(), &set.meta.namespace]);
-            return Ok(format!("no pod restarts by itself until you continue with `{rollout}`"));
+            let rollout = kubectl(
+                "stateful rollout {} -n {}",
+                &[&set.database_name(), &set.meta.namespace],
+            );
+            return Ok(format!(
+                "no pod restarts by itself until you continue with `{rollout}`"
+            ));
         }
         if let Some(storage) = &self.restart.rolling.storage {
             self.require_same_revision(snapshot)?;
-            let template = if storage.keeps_template { "" } else { " and their template" };
+            let template = if storage.keeps_template {
+                ""
+            } else {
+                " and their template"
+            };
             return Ok(format!("the PVCs{template} have {}", storage.volume));
         }
-        let mut members = situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
+        let mut members = situation
+            .statefulsets()
+            .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
         let primary = members.find(|member| situation.is_sole_primary(member));
-        let done =
-            if self.restart.rolling.kind.is_rollout() { "all pods are updated" } else { "its pods are restarted" };
-        let done = if self.restart.rolling.kind == RestartKind::Member { "the member is restarted" } else { done };
-        Ok(primary.map_or_else(|| done.to_owned(), |primary| format!("{done}; the primary is {primary}")))
+        let done = if self.restart.rolling.kind.is_rollout() {
+            "all pods are updated"
+        } else {
+            "its pods are restarted"
+        };
+        let done = if self.restart.rolling.kind == RestartKind::Member {
+            "the member is restarted"
+        } else {
+            done
+        };
+        Ok(primary.map_or_else(
+            || done.to_owned(),
+            |primary| format!("{done}; the primary is {primary}"),
+        ))
     }
 
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
-        let (name, command) = (self.workload(snapshot)?.database_display(), self.restart.rolling.kind.noun());
-        let result = format!("{name}: {command} took {}; {}", phrase::duration(took.as_secs()), self.state(snapshot)?);
-        self.change.report_completed(&result, &self.storage_notes(snapshot)?)?;
+        let (name, command) = (
+            self.workload(snapshot)?.database_display(),
+            self.restart.rolling.kind.noun(),
+        );
+        let result = format!(
+            "{name}: {command} took {}; {}",
+            phrase::duration(took.as_secs()),
+            self.state(snapshot)?
+        );
+        self.change
+            .report_completed(&result, &self.storage_notes(snapshot)?)?;
         self.change.show_state(snapshot, self.criteria);
         Ok(())
     }
@@ -263,39 +396,69 @@ impl Rolling<'_> {
 
 /// What the primary lacks while a replica restarts.
 fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
-    let Action::Restart { pod, as_primary: false } = action else { return None };
+    let Action::Restart {
+        pod,
+        as_primary: false,
+    } = action
+    else {
+        return None;
+    };
     planner::redundancy_note(situation, pod)
 }
 
 /// What clients notice if the member that accepts their writes restarts.
 fn outage_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
-    let Action::Restart { pod, as_primary } = action else { return None };
-    let note = || planner::outage_note(situation, pod).unwrap_or_else(|| format!("writes fail while {pod} restarts"));
+    let Action::Restart { pod, as_primary } = action else {
+        return None;
+    };
+    let note = || {
+        planner::outage_note(situation, pod)
+            .unwrap_or_else(|| format!("writes fail while {pod} restarts"))
+    };
     (*as_primary || situation.is_alone()).then(note)
 }
 
-fn consequences(situation: &Situation<'_>, kind: RestartKind, actions: &[Action]) -> Option<Consequences> {
-    let restarts = actions.iter().any(|action| matches!(action, Action::Restart { .. }));
-    let switches = actions.iter().any(|action| matches!(action, Action::Switchover { .. }));
+fn consequences(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    actions: &[Action],
+) -> Option<Consequences> {
+    let restarts = actions
+        .iter()
+        .any(|action| matches!(action, Action::Restart { .. }));
+    let switches = actions
+        .iter()
+        .any(|action| matches!(action, Action::Switchover { .. }));
     let (data, irreversible) = match kind {
-        _ if actions.contains(&Action::Expand) => ("stays on its volumes", "volumes cannot shrink again"),
+        _ if actions.contains(&Action::Expand) => {
+            ("stays on its volumes", "volumes cannot shrink again")
+        }
         _ if !restarts => return None,
         RestartKind::Migration => (
             "is copied while its member runs; no volume is deleted",
             "after a restart; only another migration goes back",
         ),
-        RestartKind::Rollout | RestartKind::Canary => {
-            ("every PVC is kept", "of a restart; --to-revision restores the template, not the data")
+        RestartKind::Rollout | RestartKind::Canary => (
+            "every PVC is kept",
+            "of a restart; --to-revision restores the template, not the data",
+        ),
+        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => {
+            ("every PVC is kept", "of a restart")
         }
-        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => ("every PVC is kept", "of a restart"),
     };
     let usual = match (switches, restarts) {
         (true, _) => "must reconnect; writes pause during a switchover",
         (false, true) => "must reconnect when their member restarts",
         (false, false) => "stay connected: this plan restarts no pod",
     };
-    let outage = actions.iter().find_map(|action| outage_note(situation, action));
-    Some(Consequences { data, clients: outage.unwrap_or_else(|| usual.to_owned()), irreversible })
+    let outage = actions
+        .iter()
+        .find_map(|action| outage_note(situation, action));
+    Some(Consequences {
+        data,
+        clients: outage.unwrap_or_else(|| usual.to_owned()),
+        irreversible,
+    })
 }
 
 /// The actions of a rolling restart that the user has confirmed, and that have not run yet.
@@ -315,69 +478,127 @@ struct Confirmed<'a> {
 }
 
 impl Confirmed<'_> {
-    /// Only the expansion shows whether the driver needs restarts, so they get an outline of their own.
+    /// Only the expansion shows whether the driver needs restarts, so they get an outline of their
+    /// own.
     async fn confirm_restarts(&mut self, journals: &Journals<'_>) -> Result<bool, Failure> {
-        let has_restart = |actions: &[Action]| actions.iter().any(|one| matches!(one, Action::Restart { .. }));
+        let has_restart = |actions: &[Action]| {
+            actions
+                .iter()
+                .any(|one| matches!(one, Action::Restart { .. }))
+        };
         if !self.has_expanded || has_restart(&self.shown) {
             return Ok(false);
         }
         let rolling = self.rolling.with_overrides(self.given.clone());
-        let Some(schedule) = rolling.schedule(&self.snapshot)?.ok().filter(|all| has_restart(&all.actions)) else {
+        let Some(schedule) = rolling
+            .schedule(&self.snapshot)?
+            .ok()
+            .filter(|all| has_restart(&all.actions))
+        else {
             return Ok(false);
         };
-        let outline = rolling.outline(&self.snapshot, &schedule, Vec::new()).await?;
+        let outline = rolling
+            .outline(&self.snapshot, &schedule, Vec::new())
+            .await?;
         rolling.confirm(&outline, journals).await?;
-        (self.rolling.restart.overrides, self.shown) = (Overrides::Shown(outline.accepted), schedule.actions);
+        (self.rolling.restart.overrides, self.shown) =
+            (Overrides::Shown(outline.accepted), schedule.actions);
         Ok(true)
     }
 }
 
 impl Runs for Confirmed<'_> {
     /// Each action is chosen from the current state, and must be one of those that were shown.
-    async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
-        let Rolling { change, input, criteria, .. } = self.rolling;
+    async fn next(
+        &mut self,
+        journals: &mut Journals<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<Next, Failure> {
+        let Rolling {
+            change,
+            input,
+            criteria,
+            ..
+        } = self.rolling;
         if let Some(plan) = self.snapshots.take() {
             let part_of = Some(Sequence::Rolling(self.rolling.restart.rolling.clone()));
-            return Ok(Next::Run(Box::new(Plan { part_of, ..plan }.approve(self.consent))));
+            return Ok(Next::Run(Box::new(
+                Plan { part_of, ..plan }.approve(self.consent),
+            )));
         }
-        let input = PlanInput { usage: self.rolling.restart.rolling.storage.is_some(), ..input.clone() };
+        let input = PlanInput {
+            usage: self.rolling.restart.rolling.storage.is_some(),
+            ..input.clone()
+        };
         while !std::mem::take(&mut self.is_current) {
-            self.snapshot = unless_interrupted(interrupt, input.read(change.context, change.cluster, criteria)).await?;
+            self.snapshot = unless_interrupted(
+                interrupt,
+                input.read(change.context, change.cluster, criteria),
+            )
+            .await?;
             self.is_current = !self.confirm_restarts(journals).await?;
         }
         let (rolling, snapshot) = (&self.rolling, &self.snapshot);
-        let action = match rolling.schedule(snapshot)?.map(|schedule| schedule.actions.into_iter().next()) {
+        let action = match rolling
+            .schedule(snapshot)?
+            .map(|schedule| schedule.actions.into_iter().next())
+        {
             Ok(Some(action)) => action,
             Ok(None) => return Ok(Next::Done),
             Err(refusal) if refusal.objections.iter().any(Objection::is_lasting) => {
                 return Err(change.refusal_failure(&refusal));
             }
             Err(refusal) => {
-                let timeout = rolling.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
+                let timeout = rolling
+                    .restart
+                    .rolling
+                    .step_timeout
+                    .map_or(WAIT_TIMEOUT, Timeout::duration);
                 let timeout = timeout + Duration::from_secs(min_ready_seconds(snapshot));
-                return Ok(Next::Wait { refusal: change.refusal_failure(&refusal), timeout });
+                return Ok(Next::Wait {
+                    refusal: change.refusal_failure(&refusal),
+                    timeout,
+                });
             }
         };
-        let position =
-            self.shown.iter().position(|shown| action.is_covered_by(shown)).ok_or_else(|| unplanned(&action))?;
+        let position = self
+            .shown
+            .iter()
+            .position(|shown| action.is_covered_by(shown))
+            .ok_or_else(|| unplanned(&action))?;
         let mut plan = unless_interrupted(interrupt, rolling.plan(snapshot, &action, false))
             .await?
             .ok_or_else(|| unplanned(&action))?;
         if let Overrides::Shown(accepted) = &rolling.restart.overrides {
             plan.accepted.clone_from(accepted);
         }
-        if matches!(self.shown.remove(position), Action::Switchover { to: None, .. }) {
+        if matches!(
+            self.shown.remove(position),
+            Action::Switchover { to: None, .. }
+        ) {
             change.check_permissions(&plan, journals).await?;
         }
         self.has_expanded = action == Action::Expand;
         Ok(Next::Run(Box::new(plan.approve(self.consent))))
     }
 
-    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to poll.
+    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to
+    /// poll.
     async fn pause(&self, pause: Duration) -> Result<(), Failure> {
-        let (Rolling { change, input, criteria, .. }, earlier) = (&self.rolling, &self.snapshot);
-        let Change { context, cluster, .. } = **change;
-        let ready = |snapshot: &Snapshot| members(snapshot).filter(|(_, pod)| pod.is_ready()).count();
+        let (
+            Rolling {
+                change,
+                input,
+                criteria,
+                ..
+            },
+            earlier,
+        ) = (&self.rolling, &self.snapshot);
+        let Change {
+            context, cluster, ..
+        } = **change;
+        let ready =
+            |snapshot: &Snapshot| members(snapshot).filter(|(_, pod)| pod.is_ready()).count();
         let end = Instant::now() + pause;
         if input.situation(earlier, criteria)?.is_ready() {
             tokio::time::sleep_until(end).await;
@@ -394,21 +615,29 @@ impl Runs for Confirmed<'_> {
 
 /// The highest `minReadySeconds` of the database.
 fn min_ready_seconds(snapshot: &Snapshot) -> u64 {
-    snapshot.workloads.iter().map(|set| set.min_ready_seconds.into()).max().unwrap_or(0)
+    snapshot
+        .workloads
+        .iter()
+        .map(|set| set.min_ready_seconds.into())
+        .max()
+        .unwrap_or(0)
 }
 
 /// The failure if the cluster needs an action that the user has not confirmed.
 fn unplanned(action: &Action) -> Failure {
     let message = match action {
-        Action::Hold => {
-            "another user or controller reverted the update strategy or the template, so the StatefulSet controller may now \
-             restart the primary without a switchover"
-                .to_owned()
-        }
-        Action::Recreate => "the StatefulSet has its old template again: another user or controller created it first, or the API \
-                             server refused the new one".to_owned(),
-Action::Restart { .. } | Action::Switchover { .. } | Action::Release | Action::Expand => {
-            format!("the cluster has changed, and the next action is not in the confirmed plan: {action}")
+        Action::Hold => "another user or controller reverted the update strategy or the template, \
+                         so the StatefulSet controller may now restart the primary without a \
+                         switchover"
+            .to_owned(),
+        Action::Recreate => "the StatefulSet has its old template again: another user or \
+                             controller created it first, or the API server refused the new one"
+            .to_owned(),
+        Action::Restart { .. } | Action::Switchover { .. } | Action::Release | Action::Expand => {
+            format!(
+                "the cluster has changed, and the next action is not in the confirmed plan: \
+                 {action}"
+            )
         }
     };
     Failure::refused(message)

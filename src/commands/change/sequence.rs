@@ -1,5 +1,6 @@
-//! The driver of every command with several runs. Each run is planned when the one before has finished, and stores what remains
-//! ([`Sequence`](crate::plan::Sequence)), so `resume` continues the whole command.
+//! The driver of every command with several runs. Each run is planned when the one before has
+//! finished, and stores what remains ([`Sequence`](crate::plan::Sequence)), so `resume` continues
+//! the whole command.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -16,12 +17,18 @@ use crate::model::Rule;
 use crate::plan::{Approved, Plan};
 
 /// The interval at which a refused run is planned again. It grows, because a probe may start a JVM.
-const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
+const WAIT_INTERVAL: RangeInclusive<Duration> =
+    Duration::from_millis(250)..=Duration::from_secs(10);
 
 /// The runs of one command.
 pub(in crate::commands) trait Runs {
-    /// Decides from the current state what follows. A plan is approved by itself, or is covered by an outline that was confirmed.
-    async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure>;
+    /// Decides from the current state what follows. A plan is approved by itself, or is covered by
+    /// an outline that was confirmed.
+    async fn next(
+        &mut self,
+        journals: &mut Journals<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<Next, Failure>;
 
     /// Pauses after [`Next::Wait`].
     async fn pause(&self, longest: Duration) -> Result<(), Failure> {
@@ -54,16 +61,27 @@ impl Change<'_> {
             let mut deadline = None;
             loop {
                 let next = Box::pin(self.next_run(runs, journals, deadline, interrupt)).await;
-                let Some(approved) = next.map_err(|failure| between_runs(failure, last.as_ref(), location))? else {
+                let Some(approved) =
+                    next.map_err(|failure| between_runs(failure, last.as_ref(), location))?
+                else {
                     return Ok(());
                 };
                 journals.switch_to(approved.plan());
                 let opened = Box::pin(journals.open(approved.plan().clone(), None)).await;
-                let journal = opened.map_err(|error| between_runs(journal_failure(&error), last.as_ref(), location))?;
+                let journal = opened.map_err(|error| {
+                    between_runs(journal_failure(&error), last.as_ref(), location)
+                })?;
                 last = Some(approved.plan().clone());
                 deadline = deadline.or(self.args.timeout.map(|timeout| Instant::now() + timeout));
-                let timeout = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-                let change = Change { args: &ChangeArgs { timeout, ..self.args.clone() }, ..*self };
+                let timeout =
+                    deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+                let change = Change {
+                    args: &ChangeArgs {
+                        timeout,
+                        ..self.args.clone()
+                    },
+                    ..*self
+                };
                 Box::pin(change.run_steps(&approved, journal, journals, interrupt)).await?;
             }
         };
@@ -75,7 +93,10 @@ impl Change<'_> {
         };
         listened?;
         let hint = last.map(|plan| resume_hint(&plan.workload, location));
-        Err(hint.into_iter().fold(Failure::new(FailureKind::Interrupted, "stopped immediately"), Failure::hint))
+        Err(hint.into_iter().fold(
+            Failure::new(FailureKind::Interrupted, "stopped immediately"),
+            Failure::hint,
+        ))
     }
 
     /// Waits until the next run may start; `None` if none remains.
@@ -93,14 +114,22 @@ impl Change<'_> {
                 Next::Done => return Ok(None),
                 Next::Run(_) if interrupt.is_requested() => return Err(interrupted()),
                 Next::Run(_) if is_overdue() => {
-                    return Err(Failure::new(FailureKind::Stopped, "the run exceeded --timeout"));
+                    return Err(Failure::new(
+                        FailureKind::Stopped,
+                        "the run exceeded --timeout",
+                    ));
                 }
                 Next::Run(approved) => return Ok(Some(approved)),
-                Next::Wait { refusal, timeout } if is_overdue() || started.elapsed() >= timeout => return Err(refusal),
+                Next::Wait { refusal, timeout } if is_overdue() || started.elapsed() >= timeout => {
+                    return Err(refusal);
+                }
                 Next::Wait { refusal, .. } => refusal,
             };
             let first = refusal.objections.first();
-            let reason = format!("waiting: {}", first.map_or(cause(&refusal), |first| &first.measured));
+            let reason = format!(
+                "waiting: {}",
+                first.map_or(cause(&refusal), |first| &first.measured)
+            );
             // The values in a reason change constantly, so each rule gets one line.
             let rule = Some(first.map(|first| first.rule));
             if started.elapsed() >= BRIEF_WAIT && std::mem::replace(&mut reported, rule) != rule {
@@ -135,11 +164,36 @@ pub(in crate::commands) async fn unless_interrupted<T>(
 
 /// Converts the reason against the next run, if the `last` one has changed the cluster.
 fn between_runs(failure: Failure, last: Option<&Plan>, location: JournalLocation) -> Failure {
-    let Some(Plan { part_of: Some(sequence), workload, .. }) = last else { return failure };
-    let message = format!("the {} stopped between two actions: {}", sequence.noun(), cause(&failure));
-    let kind = if failure.kind == FailureKind::Interrupted { failure.kind } else { FailureKind::Stopped };
+    let Some(Plan {
+        part_of: Some(sequence),
+        workload,
+        ..
+    }) = last
+    else {
+        return failure;
+    };
+    let message = format!(
+        "the {} stopped between two actions: {}",
+        sequence.noun(),
+        cause(&failure)
+    );
+    let kind = if failure.kind == FailureKind::Interrupted {
+        failure.kind
+    } else {
+        FailureKind::Stopped
+    };
     // Such an objection names another command to continue with.
-    let is_outdated = failure.objections.iter().any(|one| one.rule == Rule::Changed);
+    let is_outdated = failure
+        .objections
+        .iter()
+        .any(|one| one.rule == Rule::Changed);
     let hint = (!is_outdated).then(|| resume_hint(workload, location));
-    hint.into_iter().fold(Failure { kind, message, ..failure }, Failure::hint)
+    hint.into_iter().fold(
+        Failure {
+            kind,
+            message,
+            ..failure
+        },
+        Failure::hint,
+    )
 }

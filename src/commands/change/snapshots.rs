@@ -13,50 +13,95 @@ use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Timeout, Undo};
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
 
 impl Change<'_> {
-    /// Puts the snapshots in front of a plan, if the user has asked for them. Its own steps check their conditions again afterwards.
+    /// Puts the snapshots in front of a plan, if the user has asked for them. Its own steps check
+    /// their conditions again afterwards.
     pub(super) async fn with_snapshots(&self, mut plan: Plan) -> Result<Plan, Failure> {
         if let Some(snapshots) = self.snapshots(&plan, plan.id.clone()).await? {
             plan.phases.splice(..0, snapshots.phases);
             plan.notes.extend(snapshots.notes);
-            plan.interim_notes.extend([snapshots.summary].into_iter().chain(snapshots.interim_notes));
+            plan.interim_notes.extend(
+                [snapshots.summary]
+                    .into_iter()
+                    .chain(snapshots.interim_notes),
+            );
         }
         Ok(plan)
     }
 
-    /// Plans the snapshots as a run before the `first` one of a sequence, if the user has asked for them.
-    pub(in crate::commands) async fn plan_snapshots(&self, first: &Plan) -> Result<Option<Plan>, Failure> {
+    /// Plans the snapshots as a run before the `first` one of a sequence, if the user has asked for
+    /// them.
+    pub(in crate::commands) async fn plan_snapshots(
+        &self,
+        first: &Plan,
+    ) -> Result<Option<Plan>, Failure> {
         // Runs of the same second are sorted by their IDs.
-        self.snapshots(first, run_id(first.made_at - SignedDuration::from_millis(1))).await
+        self.snapshots(
+            first,
+            run_id(first.made_at - SignedDuration::from_millis(1)),
+        )
+        .await
     }
 
     async fn snapshots(&self, plan: &Plan, id: RunId) -> Result<Option<Plan>, Failure> {
         if !self.snapshot {
             return Ok(None);
         }
-        // Of all members, also if one is changed: a snapshot has a role, and may be a second primary beside newer volumes.
+        // Of all members, also if one is changed: a snapshot has a role, and may be a second
+        // primary beside newer volumes.
         let claims = plan.claims.clone();
-        let refuse = |why: String| Failure::refused(why).hint("take a backup in another way, and omit --snapshot");
+        let refuse = |why: String| {
+            Failure::refused(why).hint("take a backup in another way, and omit --snapshot")
+        };
         if claims.is_empty() {
             return Err(refuse("no member has a PVC".to_owned()));
         }
-        let names = claims.iter().map(|claim| format!("pvc/{}", claim.name)).collect::<Vec<_>>().join(", ");
+        let names = claims
+            .iter()
+            .map(|claim| format!("pvc/{}", claim.name))
+            .collect::<Vec<_>>()
+            .join(", ");
         let classes = volume_snapshots::classes(self.cluster, &claims).await?;
-        let claims = claims.into_iter().zip(classes).map(|(claim, class)| match class {
-            Some(class) => Ok((claim, class)),
-            None => Err(refuse(format!("the driver of pvc/{} has no default VolumeSnapshotClass", claim.name))),
-        });
-        let effect = Effect::SnapshotClaims { claims: claims.collect::<Result<_, _>>()? };
-        let step = Step::idempotent(effect, Undo::NotNeeded { why: "the snapshots are kept".to_owned() }, TIMEOUT);
+        let claims = claims
+            .into_iter()
+            .zip(classes)
+            .map(|(claim, class)| match class {
+                Some(class) => Ok((claim, class)),
+                None => Err(refuse(format!(
+                    "the driver of pvc/{} has no default VolumeSnapshotClass",
+                    claim.name
+                ))),
+            });
+        let effect = Effect::SnapshotClaims {
+            claims: claims.collect::<Result<_, _>>()?,
+        };
+        let step = Step::idempotent(
+            effect,
+            Undo::NotNeeded {
+                why: "the snapshots are kept".to_owned(),
+            },
+            TIMEOUT,
+        );
 
         let namespace = &plan.workload.namespace;
-        let select = |verb: &str| kubectl("{} volumesnapshots -l {}={} -n {}", &[&verb, &HELPER_LABEL, &id, namespace]);
+        let select = |verb: &str| {
+            kubectl(
+                "{} volumesnapshots -l {}={} -n {}",
+                &[&verb, &HELPER_LABEL, &id, namespace],
+            )
+        };
         let sets: Vec<String> = plan
             .statefulsets()
-            .map(|set| kubectl("scale statefulset {} --replicas 0 -n {}", &[&set.name, namespace]))
+            .map(|set| {
+                kubectl(
+                    "scale statefulset {} --replicas 0 -n {}",
+                    &[&set.name, namespace],
+                )
+            })
             .collect();
         let interim_notes = vec![
             format!(
-                "only if `{}` lists all as ready, you can return to the snapshots, with their roles and without later writes:",
+                "only if `{}` lists all as ready, you can return to the snapshots, with their \
+                 roles and without later writes:",
                 select("get")
             ),
             format!("1. `{}`", sets.join(" && ")),
@@ -69,14 +114,28 @@ impl Change<'_> {
             ),
             "4. scale up with `kubectl scale`".to_owned(),
             format!(
-                "5. `{}` shows whether a Service must select another pod; then `rebuild` the replicas, which may be ahead",
-                kubectl("stateful status {} -n {}", &[&plan.workload.name, namespace])
+                "5. `{}` shows whether a Service must select another pod; then `rebuild` the \
+                 replicas, which may be ahead",
+                kubectl(
+                    "stateful status {} -n {}",
+                    &[&plan.workload.name, namespace]
+                )
             ),
         ];
-        let notes = vec![format!("the snapshots are kept until `{}`", select("delete"))];
-        let summary = "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
+        let notes = vec![format!(
+            "the snapshots are kept until `{}`",
+            select("delete")
+        )];
+        let summary =
+            "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
         Ok(Some(
-            Plan { summary, notes, interim_notes, ..plan.sibling(id, Goal::Snapshot) }.with_phases([Phase::of([step])]),
+            Plan {
+                summary,
+                notes,
+                interim_notes,
+                ..plan.sibling(id, Goal::Snapshot)
+            }
+            .with_phases([Phase::of([step])]),
         ))
     }
 }

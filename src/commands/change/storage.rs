@@ -1,4 +1,5 @@
-//! The actions of a rolling restart that change volumes and their template. Their plans need more than a snapshot.
+//! The actions of a rolling restart that change volumes and their template. Their plans need more
+//! than a snapshot.
 
 use super::{Change, Rolling, run_id};
 use crate::cluster::ClusterError;
@@ -16,15 +17,34 @@ use crate::planner::{self, Migrate, Refusal};
 
 impl Rolling<'_> {
     fn refuse(&self, storage: &StorageChange, objection: Objection) -> Failure {
-        let operation = format!("statefulset/{}, {}", storage.set, self.restart.rolling.kind.noun());
-        self.change.refusal_failure(&Refusal { operation, objections: vec![objection] })
+        let operation = format!(
+            "statefulset/{}, {}",
+            storage.set,
+            self.restart.rolling.kind.noun()
+        );
+        self.change.refusal_failure(&Refusal {
+            operation,
+            objections: vec![objection],
+        })
     }
 
     /// The API server enforces quotas too, but would refuse only the PVC that exceeds one.
-    pub(super) async fn check_quotas(&self, snapshot: &Snapshot, storage: &StorageChange) -> Result<(), Failure> {
-        let quotas = match storage_quotas(self.change.cluster, &self.workload(snapshot)?.meta.namespace).await {
+    pub(super) async fn check_quotas(
+        &self,
+        snapshot: &Snapshot,
+        storage: &StorageChange,
+    ) -> Result<(), Failure> {
+        let quotas = match storage_quotas(
+            self.change.cluster,
+            &self.workload(snapshot)?.meta.namespace,
+        )
+        .await
+        {
             Err(why @ ClusterError::Forbidden { .. }) => {
-                self.change.context.ui.warn(&format!("a quota may refuse some of the PVCs ({why})"));
+                self.change
+                    .context
+                    .ui
+                    .warn(&format!("a quota may refuse some of the PVCs ({why})"));
                 return Ok(());
             }
             quotas => quotas?,
@@ -38,21 +58,44 @@ impl Rolling<'_> {
         found.map_or(Ok(()), |objection| Err(self.refuse(storage, objection)))
     }
 
-    pub(super) async fn plan_recreation(&self, snapshot: &Snapshot, storage: &StorageChange) -> Result<Plan, Failure> {
-        let (Change { cluster, context, args, .. }, workload) = (self.change, self.workload(snapshot)?);
+    pub(super) async fn plan_recreation(
+        &self,
+        snapshot: &Snapshot,
+        storage: &StorageChange,
+    ) -> Result<Plan, Failure> {
+        let (
+            Change {
+                cluster,
+                context,
+                args,
+                ..
+            },
+            workload,
+        ) = (self.change, self.workload(snapshot)?);
         if args.journal_args.location() == JournalLocation::Local {
-            let message = "only this machine could create the StatefulSet again after an interruption";
+            let message =
+                "only this machine could create the StatefulSet again after an interruption";
             return Err(Failure::refused(message).hint("omit --journal local, or pass --only-pvcs"));
         }
         let set = &WorkloadRef::of(workload);
         let recreation = recreate::read(cluster, set, &storage.volume).await?;
-        let competitors = recreate::competing_controllers(cluster, set, &workload.template.labels).await?;
-        let (situation, now) = (self.input.situation(snapshot, self.criteria)?, (context.now)());
-        planner::plan_recreation(&situation, &self.restart, (&recreation, &competitors), (run_id(now), now))
-            .map_err(|objection| self.refuse(storage, objection))
+        let competitors =
+            recreate::competing_controllers(cluster, set, &workload.template.labels).await?;
+        let (situation, now) = (
+            self.input.situation(snapshot, self.criteria)?,
+            (context.now)(),
+        );
+        planner::plan_recreation(
+            &situation,
+            &self.restart,
+            (&recreation, &competitors),
+            (run_id(now), now),
+        )
+        .map_err(|objection| self.refuse(storage, objection))
     }
 
-    /// Plans the copy of a member. `is_demoted_first` gives a preview for a member that is still the primary.
+    /// Plans the copy of a member. `is_demoted_first` gives a preview for a member that is still
+    /// the primary.
     pub(super) async fn plan_copy(
         &self,
         snapshot: &Snapshot,
@@ -60,13 +103,36 @@ impl Rolling<'_> {
         pod: &PodName,
         is_demoted_first: bool,
     ) -> Result<Plan, Failure> {
-        let (overrides, volume, copy) =
-            (self.restart.overrides.clone(), Some(storage.volume.clone()), storage.copy.clone());
-        let request = &Migrate { overrides, volume, may_stay: true, copy, ..Migrate::default() };
-        let member = Member { change: self.change, input: self.input, criteria: self.criteria, pod, request };
-        let plan = if is_demoted_first { member.preview(snapshot).await? } else { member.plan(snapshot).await? };
+        let (overrides, volume, copy) = (
+            self.restart.overrides.clone(),
+            Some(storage.volume.clone()),
+            storage.copy.clone(),
+        );
+        let request = &Migrate {
+            overrides,
+            volume,
+            may_stay: true,
+            copy,
+            ..Migrate::default()
+        };
+        let member = Member {
+            change: self.change,
+            input: self.input,
+            criteria: self.criteria,
+            pod,
+            request,
+        };
+        let plan = if is_demoted_first {
+            member.preview(snapshot).await?
+        } else {
+            member.plan(snapshot).await?
+        };
         // The outline has them once for all members.
-        Ok(Plan { summary: String::new(), notes: Vec::new(), ..plan })
+        Ok(Plan {
+            summary: String::new(),
+            notes: Vec::new(),
+            ..plan
+        })
     }
 
     /// Fails if the new StatefulSet has another pod template than the old one.
@@ -78,10 +144,14 @@ impl Rolling<'_> {
             return Ok(());
         }
         let message = format!(
-            "the volumes are changed, but a webhook or another user changed the pod template of {}: it keeps OnDelete, so no pod has restarted",
+            "the volumes are changed, but a webhook or another user changed the pod template of \
+             {}: it keeps OnDelete, so no pod has restarted",
             set.display()
         );
-        let rollout = kubectl("stateful rollout {} -n {}", &[&set.meta.name, &set.meta.namespace]);
+        let rollout = kubectl(
+            "stateful rollout {} -n {}",
+            &[&set.meta.name, &set.meta.namespace],
+        );
         Err(Failure::new(FailureKind::Stopped, message)
             .hint(format!("`{rollout}` shows the difference, and applies it")))
     }
@@ -91,11 +161,18 @@ impl Change<'_> {
     /// Keeps the history of a StatefulSet that was recreated. The change is complete without it.
     pub(super) async fn pass_on_journals(&self, journals: &Journals<'_>) {
         let passed_on = async {
-            let successor = find_workload(&journals.workload.name, self.context, self.cluster).await?;
-            journals.pass_on(&WorkloadRef::of(&successor)).await.map_err(|error| journal_failure(&error))
+            let successor =
+                find_workload(&journals.workload.name, self.context, self.cluster).await?;
+            journals
+                .pass_on(&WorkloadRef::of(&successor))
+                .await
+                .map_err(|error| journal_failure(&error))
         };
         if let Err(failure) = passed_on.await {
-            self.context.ui.warn(&format!("`history` may not list the earlier runs: {}", failure.message));
+            self.context.ui.warn(&format!(
+                "`history` may not list the earlier runs: {}",
+                failure.message
+            ));
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Precautions for a run that this machine did not record: another user may have written its journal (docs/security.md).
+//! Precautions for a run that this machine did not record: another user may have written its
+//! journal (docs/security.md).
 
 use super::Change;
 use crate::execute::{ExecutionTarget, LiveCluster};
@@ -22,7 +23,9 @@ impl Change<'_> {
         }
         let id = &run.plan.id;
         let message = format!("run {id} was not recorded on this machine, so --yes requires --run");
-        Err(Failure::refused(message).hint(format!("review the plan with --dry-run, then pass --run {id}")))
+        Err(Failure::refused(message).hint(format!(
+            "review the plan with --dry-run, then pass --run {id}"
+        )))
     }
 
     /// Returns why these effects of a plan that comes from the journal of `run` must not be sent.
@@ -33,24 +36,36 @@ impl Change<'_> {
         run: &Run,
         journals: &Journals<'_>,
     ) -> Result<Option<Objection>, Failure> {
-        // Each stage of a recreation compares the plan with the StatefulSet, or with what is left of it.
+        // Each stage of a recreation compares the plan with the StatefulSet, or with what is left
+        // of it.
         if effects.is_empty() || plan.is_recreation() || journals.is_own(run) {
             return Ok(None);
         }
         let reads = planner::scope_reads(effects.iter().copied());
-        let snapshot = Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
-        let Some(workload) = snapshot.workloads.iter().find(|set| set.meta.uid == plan.workload.uid) else {
-            return Ok(Some(Rule::Deleting.permanent(format!("statefulset/{} was deleted", plan.workload.name))));
+        let snapshot =
+            Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
+        let Some(workload) = snapshot
+            .workloads
+            .iter()
+            .find(|set| set.meta.uid == plan.workload.uid)
+        else {
+            return Ok(Some(Rule::Deleting.permanent(format!(
+                "statefulset/{} was deleted",
+                plan.workload.name
+            ))));
         };
         let found = planner::out_of_scope(workload, &snapshot, effects.iter().copied());
         Ok((!found.is_empty()).then(|| {
             let measured = format!(
-                "run {} was not recorded on this machine, and its journal refers to {}, which may not belong to {}",
+                "run {} was not recorded on this machine, and its journal refers to {}, which may \
+                 not belong to {}",
                 run.plan.id,
                 phrase::list(&found),
                 workload.display()
             );
-            Rule::Journal.permanent(measured).hint("if you know who started the run and that it is genuine")
+            Rule::Journal
+                .permanent(measured)
+                .hint("if you know who started the run and that it is genuine")
         }))
     }
 
@@ -66,8 +81,8 @@ impl Change<'_> {
             return plan::plan(plan, self.args.detail(), screen);
         }
         self.context.ui.warn(&format!(
-            "run {} was not recorded on this machine. Its texts come from a ConfigMap that other users may be able to write; \
-             the lines `runs` show the actual commands",
+            "run {} was not recorded on this machine. Its texts come from a ConfigMap that other \
+             users may be able to write; the lines `runs` show the actual commands",
             run.plan.id
         ));
         plan::plan(plan, plan::Detail::Operations, screen)

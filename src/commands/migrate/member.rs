@@ -28,37 +28,52 @@ pub(in crate::commands) struct Member<'a> {
 
 impl Member<'_> {
     pub(super) async fn read(&self) -> Result<Snapshot, Failure> {
-        self.input.read(self.change.context, self.change.cluster, self.criteria).await
+        self.input
+            .read(self.change.context, self.change.cluster, self.criteria)
+            .await
     }
 
     /// Plans the migration.
     pub(in crate::commands) async fn plan(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
-        let (situation, now) = (self.input.situation(snapshot, self.criteria)?, (self.change.context.now)());
+        let (situation, now) = (
+            self.input.situation(snapshot, self.criteria)?,
+            (self.change.context.now)(),
+        );
         let mut plan = planner::migrate(&situation, self.pod, self.request, run_id(now), now)
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         if let Some((_, relocation)) = plan.stage(Stage::Copy) {
             ensure_movers_installed(relocation)?;
             self.ensure_shell(&situation, relocation).await?;
-            self.ensure_data_fits(&situation, &plan.workload, relocation).await?;
+            self.ensure_data_fits(&situation, &plan.workload, relocation)
+                .await?;
         }
         let name = &self.input.name;
-        plan.notes.extend(
-            self.request
-                .volume
-                .iter()
-                .map(|_| format!("the same command for {name} changes the other members, and then the template")),
-        );
+        plan.notes.extend(self.request.volume.iter().map(|_| {
+            format!("the same command for {name} changes the other members, and then the template")
+        }));
         Ok(plan)
     }
 
     /// Plans the migration of a primary as it will be after a switchover. This plan is only shown.
     pub(in crate::commands) async fn preview(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
-        let request = Migrate { is_demoted_first: true, ..self.request.clone() };
-        Member { request: &request, ..*self }.plan(snapshot).await
+        let request = Migrate {
+            is_demoted_first: true,
+            ..self.request.clone()
+        };
+        Member {
+            request: &request,
+            ..*self
+        }
+        .plan(snapshot)
+        .await
     }
 
     /// The helper pods have the image of the member, unless another one is given.
-    async fn ensure_shell(&self, situation: &Situation<'_>, relocation: &Relocation) -> Result<(), Failure> {
+    async fn ensure_shell(
+        &self,
+        situation: &Situation<'_>,
+        relocation: &Relocation,
+    ) -> Result<(), Failure> {
         if relocation.image.is_some() {
             return Ok(());
         }
@@ -67,12 +82,18 @@ impl Member<'_> {
             container: relocation.container.clone(),
             argv: ["sh", "-c", ":"].map(str::to_owned).to_vec(),
         };
-        let answer = self.change.cluster.exec(situation.namespace(), self.pod, &probe, USAGE_TIMEOUT).await;
-        let Some(obstacle @ Obstacle::NoProgram { .. }) = Obstacle::of(&answer, &probe.container) else {
+        let answer = self
+            .change
+            .cluster
+            .exec(situation.namespace(), self.pod, &probe, USAGE_TIMEOUT)
+            .await;
+        let Some(obstacle @ Obstacle::NoProgram { .. }) = Obstacle::of(&answer, &probe.container)
+        else {
             return Ok(());
         };
-        let objection =
-            Rule::Unsupported.permanent(obstacle.to_string()).limit("the helper pods that copy the data need a shell");
+        let objection = Rule::Unsupported
+            .permanent(obstacle.to_string())
+            .limit("the helper pods that copy the data need a shell");
         let objections = vec![objection.hint("name an image that has one: --helper-image busybox")];
         Err(self.change.refusal_failure(&Refusal {
             operation: format!("{}, migrate {}", situation.display(), self.pod),
@@ -88,12 +109,20 @@ impl Member<'_> {
     ) -> Result<(), Failure> {
         for relocated in &relocation.claims {
             let answer = match planner::usage_probe(situation, relocation, relocated) {
-                Some(probe) => Some(self.change.cluster.exec(&set.namespace, self.pod, &probe, USAGE_TIMEOUT).await),
+                Some(probe) => Some(
+                    self.change
+                        .cluster
+                        .exec(&set.namespace, self.pod, &probe, USAGE_TIMEOUT)
+                        .await,
+                ),
                 None => None,
             };
             if let Some(objection) = planner::check_fit(situation, relocated, answer.as_ref()) {
                 let operation = format!("{}, migrate {}", situation.display(), self.pod);
-                return Err(self.change.refusal_failure(&Refusal { operation, objections: vec![objection] }));
+                return Err(self.change.refusal_failure(&Refusal {
+                    operation,
+                    objections: vec![objection],
+                }));
             }
         }
         Ok(())
@@ -102,7 +131,8 @@ impl Member<'_> {
     /// The member that becomes the primary first; `None` if this one is no primary, or stays it.
     pub(super) fn successor(&self, snapshot: &Snapshot) -> Result<Option<PodName>, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let switches = situation.is_primary(self.pod) && !self.request.overrides.allows(Rule::Primary);
+        let switches =
+            situation.is_primary(self.pod) && !self.request.overrides.allows(Rule::Primary);
         Ok(situation
             .node_of(self.pod)
             .filter(|_| switches)
@@ -111,12 +141,21 @@ impl Member<'_> {
 
     /// Shows the plan, asks, and runs it.
     pub(in crate::commands) async fn run(&self, workload: &Workload) -> Result<(), Failure> {
-        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), async || self.plan(&self.read().await?).await))
-            .await
+        Box::pin(
+            self.change
+                .plan_and_run(WorkloadRef::of(workload), async || {
+                    self.plan(&self.read().await?).await
+                }),
+        )
+        .await
     }
 
     /// Plans the switchover from the member.
-    pub(super) async fn plan_switchover(&self, snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
+    pub(super) async fn plan_switchover(
+        &self,
+        snapshot: Snapshot,
+        to: &PodName,
+    ) -> Result<Plan, Failure> {
         promote::plan_promotion(
             self.change,
             (self.input, self.criteria),
@@ -132,7 +171,8 @@ impl Member<'_> {
 fn ensure_movers_installed(relocation: &Relocation) -> Result<(), Failure> {
     let plugin_path = std::env::current_exe()?;
     for node in [&relocation.source, &relocation.target] {
-        find_mover(&plugin_path, &node.architecture).map_err(|error| Failure::refused(error.to_string()))?;
+        find_mover(&plugin_path, &node.architecture)
+            .map_err(|error| Failure::refused(error.to_string()))?;
     }
     Ok(())
 }

@@ -14,7 +14,8 @@ use crate::model::{Objection, Overrides, PodName, Workload};
 use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
 
-/// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the one before.
+/// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the
+/// one before.
 pub(in crate::commands) const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The settings that all migrations of a command share.
@@ -34,20 +35,63 @@ impl<'a> Migrations<'a> {
         options: &MigrateOptions,
         overrides: Overrides,
     ) -> Self {
-        let MigrateOptions { to, strategy, volume, copy, engine, unverified, snapshot } = options.clone();
+        let MigrateOptions {
+            to,
+            strategy,
+            volume,
+            copy,
+            engine,
+            unverified,
+            snapshot,
+        } = options.clone();
         let (interactive, may_stay) = (!change.args.skips_confirmation(), volume.is_some());
         Self {
-            change: Change { probe_timeout: plan.probe_timeout, unverified, snapshot, ..*change },
+            change: Change {
+                probe_timeout: plan.probe_timeout,
+                unverified,
+                snapshot,
+                ..*change
+            },
             input: PlanInput::of(plan),
-            criteria: Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine },
-            request: Migrate { to, strategy, overrides, interactive, volume, may_stay, copy, ..Migrate::default() },
+            criteria: Criteria {
+                max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+                engine,
+            },
+            request: Migrate {
+                to,
+                strategy,
+                overrides,
+                interactive,
+                volume,
+                may_stay,
+                copy,
+                ..Migrate::default()
+            },
         }
     }
 
     pub(in crate::commands) fn options(&self) -> MigrateOptions {
-        let Migrate { to, strategy, volume, copy, .. } = self.request.clone();
-        let Change { unverified, snapshot, .. } = self.change;
-        MigrateOptions { to, strategy, volume, copy, engine: self.criteria.engine.clone(), unverified, snapshot }
+        let Migrate {
+            to,
+            strategy,
+            volume,
+            copy,
+            ..
+        } = self.request.clone();
+        let Change {
+            unverified,
+            snapshot,
+            ..
+        } = self.change;
+        MigrateOptions {
+            to,
+            strategy,
+            volume,
+            copy,
+            engine: self.criteria.engine.clone(),
+            unverified,
+            snapshot,
+        }
     }
 
     pub(in crate::commands) fn input(&self, set: &Workload) -> PlanInput {
@@ -59,16 +103,34 @@ impl<'a> Migrations<'a> {
         }
     }
 
-    pub(in crate::commands) fn member<'m>(&'m self, input: &'m PlanInput, pod: &'m PodName) -> Member<'m> {
-        Member { change: &self.change, input, criteria: &self.criteria, pod, request: &self.request }
+    pub(in crate::commands) fn member<'m>(
+        &'m self,
+        input: &'m PlanInput,
+        pod: &'m PodName,
+    ) -> Member<'m> {
+        Member {
+            change: &self.change,
+            input,
+            criteria: &self.criteria,
+            pod,
+            request: &self.request,
+        }
     }
 
     pub(in crate::commands) async fn journals(&self, set: &Workload) -> Journals<'a> {
-        let Change { context, cluster, args, .. } = self.change;
-        context.journals(cluster, WorkloadRef::of(set), &args.journal_args).await
+        let Change {
+            context,
+            cluster,
+            args,
+            ..
+        } = self.change;
+        context
+            .journals(cluster, WorkloadRef::of(set), &args.journal_args)
+            .await
     }
 
-    /// Migrates a member. A primary switches over first, unless its migration would be refused afterwards.
+    /// Migrates a member. A primary switches over first, unless its migration would be refused
+    /// afterwards.
     pub(in crate::commands) async fn migrate(
         &self,
         set: &Workload,
@@ -85,10 +147,9 @@ impl<'a> Migrations<'a> {
             let journals = &mut self.journals(set).await;
             self.change.check_permissions(&migration, journals).await?;
             let goal = &migration.goal;
-            self.change
-                .context
-                .ui
-                .status(&format!("{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"));
+            self.change.context.ui.status(&format!(
+                "{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"
+            ));
             // Only a switchover that has run lets the migration be planned.
             let queue = [Task::Switchover(successor), Task::Migration]
                 .into_iter()
@@ -96,7 +157,16 @@ impl<'a> Migrations<'a> {
 
             return self
                 .change
-                .drive(&mut Tasks { migrations: self, set, pod, queue: queue.collect() }, journals, interrupt)
+                .drive(
+                    &mut Tasks {
+                        migrations: self,
+                        set,
+                        pod,
+                        queue: queue.collect(),
+                    },
+                    journals,
+                    interrupt,
+                )
                 .await;
         }
         member.run(set).await
@@ -118,24 +188,34 @@ struct Tasks<'a> {
 }
 
 impl Runs for Tasks<'_> {
-    async fn next(&mut self, journals: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
+    async fn next(
+        &mut self,
+        journals: &mut Journals<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<Next, Failure> {
         let (input, pod) = (&self.migrations.input(self.set), self.pod);
         while let Some(task) = self.queue.pop_front() {
             let member = self.migrations.member(input, pod);
             let part_of = match task {
-                Task::Switchover(_) => {
-                    Some(Sequence::Migration { pod: pod.clone(), options: self.migrations.options() })
-                }
+                Task::Switchover(_) => Some(Sequence::Migration {
+                    pod: pod.clone(),
+                    options: self.migrations.options(),
+                }),
                 Task::Migration => None,
             };
             let plan = async || match &task {
                 Task::Switchover(to) => member.plan_switchover(member.read().await?, to).await,
                 Task::Migration => member.plan(&member.read().await?).await,
             };
-            let build_plan =
-                async || Ok(Plan { part_of: part_of.clone(), ..unless_interrupted(interrupt, plan()).await? });
+            let build_plan = async || {
+                Ok(Plan {
+                    part_of: part_of.clone(),
+                    ..unless_interrupted(interrupt, plan()).await?
+                })
+            };
             let is_transient = |refusal: &Failure| {
-                !refusal.objections.is_empty() && !refusal.objections.iter().any(Objection::is_lasting)
+                !refusal.objections.is_empty()
+                    && !refusal.objections.iter().any(Objection::is_lasting)
             };
             match Box::pin(member.change.approve(journals, build_plan)).await {
                 Ok(Some(approved)) => return Ok(Next::Run(Box::new(approved))),
@@ -143,7 +223,10 @@ impl Runs for Tasks<'_> {
                 // The pod of the old primary becomes ready a moment after its switchover.
                 Err(refusal) if matches!(task, Task::Migration) && is_transient(&refusal) => {
                     self.queue.push_front(task);
-                    return Ok(Next::Wait { refusal, timeout: SETTLE_TIME });
+                    return Ok(Next::Wait {
+                        refusal,
+                        timeout: SETTLE_TIME,
+                    });
                 }
                 Err(failure) => return Err(failure),
             }

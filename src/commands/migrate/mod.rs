@@ -1,5 +1,5 @@
-//! `migrate`: moves a member and its volumes to another node. Volumes are copied while the member runs, or reattached, also off a
-//! node that is down.
+//! `migrate`: moves a member and its volumes to another node. Volumes are copied while the member
+//! runs, or reattached, also off a node that is down.
 
 mod member;
 mod migrations;
@@ -36,7 +36,8 @@ pub(super) use migrations::{Migrations, SETTLE_TIME};
   # Show the plan for moving db-2 to node-4
   kubectl stateful migrate db-2 --to node-4 --dry-run")]
 pub struct Args {
-    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a StatefulSet
+    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a
+    /// StatefulSet
     #[arg(value_name = "POD|NAME/ORDINAL")]
     member: String,
     /// StorageClass of the new volumes; the member stays on its node unless --to is given
@@ -47,12 +48,17 @@ pub struct Args {
     size: Option<u64>,
     #[command(flatten)]
     template: TemplateArgs,
-    /// Target node; if no volume is copied, the scheduler chooses, and this must be the only eligible node [default: a schedulable
-    /// node with the fewest members of the StatefulSet]
+    /// Target node; if no volume is copied, the scheduler chooses, and this must be the only
+    /// eligible node [default: a schedulable node with the fewest members of the StatefulSet]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
     /// How to move the volumes
-    #[arg(long, value_enum, value_name = "auto|reattach|copy|rebuild", default_value = "auto")]
+    #[arg(
+        long,
+        value_enum,
+        value_name = "auto|reattach|copy|rebuild",
+        default_value = "auto"
+    )]
     strategy: Strategy,
     #[command(flatten)]
     copy: CopyArgs,
@@ -65,21 +71,28 @@ pub struct Args {
 /// The flags for copying volumes.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CopyArgs {
-    /// Maximum time from the eviction until a member with copied volumes is scheduled on its new node; a migration that would take longer
-    /// is not started, or is undone
+    /// Maximum time from the eviction until a member with copied volumes is scheduled on its new
+    /// node; a migration that would take longer is not started, or is undone
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     max_downtime: Duration,
-    /// How long to retry an eviction that a PodDisruptionBudget refuses [default: the pod's grace period plus 1m]
+    /// How long to retry an eviction that a PodDisruptionBudget refuses [default: the pod's grace
+    /// period plus 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     evict_timeout: Option<Duration>,
-    /// Image of the pods that copy the volumes: needs sh, head, wc, chmod and mv [default: the image of the member]
+    /// Image of the pods that copy the volumes: needs sh, head, wc, chmod and mv [default: the
+    /// image of the member]
     #[arg(long, value_name = "IMAGE")]
     helper_image: Option<String>,
     /// Limit the bandwidth of the copy, in bytes per second, for example 50MiB [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size)]
     bwlimit: Option<Size>,
     /// How much of the copy to verify while the member is down
-    #[arg(long, value_enum, value_name = "incremental|full", default_value = "incremental")]
+    #[arg(
+        long,
+        value_enum,
+        value_name = "incremental|full",
+        default_value = "incremental"
+    )]
     verify: Verify,
 }
 
@@ -100,7 +113,8 @@ impl CopyArgs {
 enum Verify {
     /// Only the blocks that were not already verified while the member was running
     Incremental,
-    /// Both volumes are read completely, whatever their file times are; the downtime then grows with the size of the volumes
+    /// Both volumes are read completely, whatever their file times are; the downtime then grows
+    /// with the size of the volumes
     Full,
 }
 
@@ -128,15 +142,22 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         found => found?,
     };
-    let storage =
-        changes_volumes.then(|| args.template.change(&workload, args.size, args.storage_class.clone())).transpose()?;
+    let storage = changes_volumes
+        .then(|| {
+            args.template
+                .change(&workload, args.size, args.storage_class.clone())
+        })
+        .transpose()?;
     let (pod, storage) = match (pod, storage) {
         (Some(pod), storage) => (pod, storage),
         (None, Some(storage)) => return args.migrate_all(context, cluster, storage).await,
         (None, None) => unreachable!("only a change of volumes accepts a StatefulSet"),
     };
-    migrations.request =
-        Migrate { volume: storage.map(|storage| storage.volume), may_stay: changes_volumes, ..args.request() };
+    migrations.request = Migrate {
+        volume: storage.map(|storage| storage.volume),
+        may_stay: changes_volumes,
+        ..args.request()
+    };
     Box::pin(migrations.migrate(&workload, &pod, interrupt)).await
 }
 
@@ -153,13 +174,35 @@ impl Args {
     }
 
     /// Copies all members of a StatefulSet in the order of roles.
-    async fn migrate_all(&self, context: &Context, cluster: &Cluster, storage: StorageChange) -> Result<(), Failure> {
+    async fn migrate_all(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        storage: StorageChange,
+    ) -> Result<(), Failure> {
         if self.to.is_some() {
-            return Err(Failure::new(FailureKind::Usage, "--to needs one member: all members stay on their nodes"));
+            return Err(Failure::new(
+                FailureKind::Usage,
+                "--to needs one member: all members stay on their nodes",
+            ));
         }
-        let rolling = RollingArgs { max_lag: Size(DEFAULT_MAX_LAG_BYTES), step_timeout: None, plan: self.plan.clone() };
-        let storage = StorageChange { copy: self.request().copy, ..storage };
-        rolling.change_storage((context, cluster), self.allow.overrides(), RestartKind::Migration, storage).await
+        let rolling = RollingArgs {
+            max_lag: Size(DEFAULT_MAX_LAG_BYTES),
+            step_timeout: None,
+            plan: self.plan.clone(),
+        };
+        let storage = StorageChange {
+            copy: self.request().copy,
+            ..storage
+        };
+        rolling
+            .change_storage(
+                (context, cluster),
+                self.allow.overrides(),
+                RestartKind::Migration,
+                storage,
+            )
+            .await
     }
 }
 
@@ -167,11 +210,22 @@ impl Args {
 async fn as_node(word: &str, cluster: &Cluster) -> Option<Failure> {
     let node = parse_node(word);
     let drain = |flag| kubectl(&format!("stateful drain {{}}{flag}"), &[&node]);
-    cluster.names::<Node>(&Scope::All).await.ok()?.contains(&node.0).then(|| {
-        Failure::new(FailureKind::Usage, format!("{node} is a node, and `migrate` moves a member"))
+    cluster
+        .names::<Node>(&Scope::All)
+        .await
+        .ok()?
+        .contains(&node.0)
+        .then(|| {
+            Failure::new(
+                FailureKind::Usage,
+                format!("{node} is a node, and `migrate` moves a member"),
+            )
             .hint(format!("for a reboot: `{}`", drain("")))
-            .hint(format!("to move all data off it: `{}`", drain(" --for-good")))
-    })
+            .hint(format!(
+                "to move all data off it: `{}`",
+                drain(" --for-good")
+            ))
+        })
 }
 
 /// Finds the StatefulSet that a word names, and the member unless it names all of them.
@@ -181,8 +235,9 @@ pub(super) async fn find_target(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<(WorkloadName, Option<PodName>), Failure> {
-    let has_ordinal =
-        word.rsplit_once('/').is_some_and(|(kind, end)| kind.starts_with("pod") || parse_ordinal(end).is_some());
+    let has_ordinal = word
+        .rsplit_once('/')
+        .is_some_and(|(kind, end)| kind.starts_with("pod") || parse_ordinal(end).is_some());
     if accepts_all && !has_ordinal {
         let (name, pod) = find_member(word, context, cluster).await?;
         // Otherwise it is a member that was removed, and may still have old volumes.
@@ -200,15 +255,26 @@ pub(super) fn parse_node(word: &str) -> NodeName {
 
 /// Parses the name of a member.
 pub(super) fn parse_member(word: &str) -> Result<(WorkloadName, u32), Failure> {
-    let plain =
-        ["pod/", "pods/", "sts/", "statefulset/"].iter().find_map(|kind| word.strip_prefix(kind)).unwrap_or(word);
+    let plain = ["pod/", "pods/", "sts/", "statefulset/"]
+        .iter()
+        .find_map(|kind| word.strip_prefix(kind))
+        .unwrap_or(word);
     let parts = plain.rsplit_once('/').or_else(|| plain.rsplit_once('-'));
-    let found =
-        parts.and_then(|(name, ordinal)| Some((name, parse_ordinal(ordinal)?))).filter(|(name, _)| !name.is_empty());
-    found.map(|(name, ordinal)| (WorkloadName(name.to_owned()), ordinal)).ok_or_else(|| {
-        Failure::new(FailureKind::Usage, format!("`{word}` is not a pod of a StatefulSet"))
-            .hint("pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as db/2")
-    })
+    let found = parts
+        .and_then(|(name, ordinal)| Some((name, parse_ordinal(ordinal)?)))
+        .filter(|(name, _)| !name.is_empty());
+    found
+        .map(|(name, ordinal)| (WorkloadName(name.to_owned()), ordinal))
+        .ok_or_else(|| {
+            Failure::new(
+                FailureKind::Usage,
+                format!("`{word}` is not a pod of a StatefulSet"),
+            )
+            .hint(
+                "pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as \
+                 db/2",
+            )
+        })
 }
 
 #[cfg(test)]
@@ -218,11 +284,14 @@ mod tests {
     #[test]
     fn a_member_is_specified_by_pod_or_by_statefulset_and_ordinal() {
         for word in ["db-2", "pod/db-2", "db/2", "sts/db/2", "statefulset/db/2"] {
-            let (name, ordinal) = parse_member(word).unwrap_or_else(|error| panic!("{word}: {error:?}"));
+            let (name, ordinal) =
+                parse_member(word).unwrap_or_else(|error| panic!("{word}: {error:?}"));
             assert_eq!((name.as_str(), ordinal), ("db", 2), "{word}");
         }
         assert_eq!(
-            parse_member("my-db-10").map(|(name, ordinal)| (name.0, ordinal)).ok(),
+            parse_member("my-db-10")
+                .map(|(name, ordinal)| (name.0, ordinal))
+                .ok(),
             Some(("my-db".to_owned(), 10))
         );
         for word in ["db", "db-", "-2", "db-02", "db/x", ""] {

@@ -16,12 +16,13 @@ use super::namespace_args::parse_names;
 use super::plan_input::no_controller;
 use crate::analyze::report::Report;
 use crate::analyze::{
-    Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects, pods_only_operator_hints,
+    Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects,
+    pods_only_operator_hints,
 };
 use crate::cluster::{Cluster, ClusterError, Scope, parse_duration};
 use crate::collect::{
-    Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster, read_diagnostics,
-    select_on_node,
+    Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster,
+    read_diagnostics, select_on_node,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
@@ -58,10 +59,12 @@ pub struct Args {
     /// Label selector for StatefulSets, for example a=b,c!=d
     #[arg(long, short = 'l', value_name = "SELECTOR", conflicts_with = "from")]
     selector: Option<String>,
-    /// Show the members on this node in all namespaces, unless -n is given, and what `drain` would do with each
+    /// Show the members on this node in all namespaces, unless -n is given, and what `drain` would
+    /// do with each
     #[arg(long, value_name = "NODE", conflicts_with = "names")]
     node: Option<String>,
-    /// Read a file, directory, .tar.gz or .zip instead of a cluster: a report, or output of kubectl -o yaml|json; - is standard input
+    /// Read a file, directory, .tar.gz or .zip instead of a cluster: a report, or output of kubectl
+    /// -o yaml|json; - is standard input
     #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
@@ -82,7 +85,8 @@ pub struct Args {
     /// Report replicas whose lag exceeds this size, in bytes
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
-    /// Exit with code 8 unless something is selected, and all of it was examined and is well; implies --probe
+    /// Exit with code 8 unless something is selected, and all of it was examined and is well;
+    /// implies --probe
     #[arg(long)]
     check: bool,
     /// Wait until all members are ready and in sync, and print each change on the way
@@ -124,7 +128,9 @@ impl std::fmt::Display for Size {
 /// Reads `16MiB`, `16Mi`, `500M` or plain bytes.
 pub(super) fn parse_size(text: &str) -> Result<Size, String> {
     let text = text.strip_suffix('B').unwrap_or(text);
-    crate::wire::parse_bytes(text).map(Size).ok_or_else(|| "write it as 16MiB, 500M or a number of bytes".to_owned())
+    crate::wire::parse_bytes(text)
+        .map(Size)
+        .ok_or_else(|| "write it as 16MiB, 500M or a number of bytes".to_owned())
 }
 
 /// Shows the status of the selected StatefulSets.
@@ -177,11 +183,22 @@ impl<'a> StatusView<'a> {
         if args.from.is_none() {
             context.namespaces.check(&names)?;
         }
-        Ok(Self { node: args.node.as_deref().map(parse_node), args, names, cluster: None, context })
+        Ok(Self {
+            node: args.node.as_deref().map(parse_node),
+            args,
+            names,
+            cluster: None,
+            context,
+        })
     }
 
     async fn show_from_cluster(&mut self, cluster: &Cluster) -> Result<(), Failure> {
-        if self.args.watch && matches!(self.args.output, Some(Output::Json | Output::Yaml | Output::Prometheus)) {
+        if self.args.watch
+            && matches!(
+                self.args.output,
+                Some(Output::Json | Output::Yaml | Output::Prometheus)
+            )
+        {
             return self.stream(cluster).await;
         }
         if self.args.watch {
@@ -192,17 +209,30 @@ impl<'a> StatusView<'a> {
         }
         self.cluster = Some(cluster.display().clone());
         let collected = self.collect(cluster, Draft::OnTerminal).await?;
-        let incomplete = collected.snapshot.gap(Resource::StatefulSets).map(ToString::to_string);
+        let incomplete = collected
+            .snapshot
+            .gap(Resource::StatefulSets)
+            .map(ToString::to_string);
         self.show(&collected.snapshot, incomplete.as_slice())
     }
 
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
         let request = self.read_request(cluster);
         // It would write into the frame of a watch.
-        let progress =
-            if self.args.watch { Progress::none() } else { self.context.ui.progress("reading the cluster's objects") };
+        let progress = if self.args.watch {
+            Progress::none()
+        } else {
+            self.context.ui.progress("reading the cluster's objects")
+        };
         let report_progress = |message: &str| progress.set(message);
-        let collected = read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await;
+        let collected = read_cluster(
+            cluster,
+            &request,
+            Keep::Nothing,
+            (self.context.now)(),
+            &report_progress,
+        )
+        .await;
         self.report_deleted_sets(cluster, &collected).await?;
         let mut collected = collected?;
         // JSON has commands, which an unfinished run may block.
@@ -237,11 +267,15 @@ impl<'a> StatusView<'a> {
         }
         drop(progress);
         let traffic = cluster.traffic();
-        self.context.ui.detail(&format!("{} requests, {} bytes received", traffic.requests, traffic.bytes));
+        self.context.ui.detail(&format!(
+            "{} requests, {} bytes received",
+            traffic.requests, traffic.bytes
+        ));
         Ok(collected)
     }
 
-    /// Reports the StatefulSets that are missing because their recreation was interrupted. Only then are their journals read.
+    /// Reports the StatefulSets that are missing because their recreation was interrupted. Only
+    /// then are their journals read.
     async fn report_deleted_sets(
         &self,
         cluster: &Cluster,
@@ -249,19 +283,36 @@ impl<'a> StatusView<'a> {
     ) -> Result<(), Failure> {
         match collected {
             Err(ClusterError::NotFound(_)) => {
-                let deleted = self.context.deleted_by_runs(cluster, &self.context.namespaces.scope(cluster)).await;
+                let deleted = self
+                    .context
+                    .deleted_by_runs(cluster, &self.context.namespaces.scope(cluster))
+                    .await;
                 return deleted
                     .iter()
                     .find(|set| self.names.contains(&set.name))
                     .map_or(Ok(()), |set| Err(no_controller(set)));
             }
             Ok(Collected { snapshot, .. }) => {
-                let orphaned = snapshot.pods.iter().filter(|pod| pod.meta.owners.is_empty());
-                for namespace in orphaned.map(|pod| pod.meta.namespace.clone()).collect::<BTreeSet<_>>() {
-                    for missing in
-                        self.context.deleted_by_runs(cluster, &Scope::One(namespace)).await.iter().map(no_controller)
+                let orphaned = snapshot
+                    .pods
+                    .iter()
+                    .filter(|pod| pod.meta.owners.is_empty());
+                for namespace in orphaned
+                    .map(|pod| pod.meta.namespace.clone())
+                    .collect::<BTreeSet<_>>()
+                {
+                    for missing in self
+                        .context
+                        .deleted_by_runs(cluster, &Scope::One(namespace))
+                        .await
+                        .iter()
+                        .map(no_controller)
                     {
-                        self.context.ui.warn(&format!("{}; {}", missing.message, missing.hints.concat()));
+                        self.context.ui.warn(&format!(
+                            "{}; {}",
+                            missing.message,
+                            missing.hints.concat()
+                        ));
                     }
                 }
             }
@@ -270,20 +321,27 @@ impl<'a> StatusView<'a> {
         Ok(())
     }
 
-    /// The screen to show while the databases are being queried; `None` if the output is not a terminal.
+    /// The screen to show while the databases are being queried; `None` if the output is not a
+    /// terminal.
     fn draft(&self, snapshot: &Snapshot) -> Result<Option<String>, Failure> {
         let text = matches!(self.args.output, None | Some(Output::Wide));
-        if !self.context.ui.is_terminal() || !text || self.names.is_empty() || self.args.no_headers {
+        if !self.context.ui.is_terminal() || !text || self.names.is_empty() || self.args.no_headers
+        {
             return Ok(None);
         }
         let mut partial = snapshot.clone();
         for resource in [Resource::Usage, Resource::Probes] {
-            partial.record_gap(Gap { resource, why: "query in progress".to_owned(), attempted: false });
+            partial.record_gap(Gap {
+                resource,
+                why: "query in progress".to_owned(),
+                attempted: false,
+            });
         }
         Ok(Some(self.render(&partial, &self.context.ui.screen())?.0))
     }
 
-    /// Whether requests are sent for single pods and nodes. A plain list needs none, however large the cluster is.
+    /// Whether requests are sent for single pods and nodes. A plain list needs none, however large
+    /// the cluster is.
     fn reads_details(&self) -> bool {
         !self.names.is_empty()
             || self.args.probe
@@ -294,7 +352,8 @@ impl<'a> StatusView<'a> {
     }
 
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
-        let skip_reason = (!self.reads_details()).then_some("not queried for a list of StatefulSets (use --probe)");
+        let skip_reason = (!self.reads_details())
+            .then_some("not queried for a list of StatefulSets (use --probe)");
         ReadRequest {
             scope: if self.node.is_some() {
                 self.context.namespaces.widest_scope()
@@ -316,13 +375,23 @@ impl<'a> StatusView<'a> {
     fn show_from_file(&self, path: &str) -> Result<(), Failure> {
         let mut contents = archive::read(path, std::io::stdin().lock(), (self.context.now)())?;
         let scope = self.context.namespaces.widest_scope();
-        contents.snapshot.workloads.retain(|workload| scope.covers(&workload.meta.namespace));
+        contents
+            .snapshot
+            .workloads
+            .retain(|workload| scope.covers(&workload.meta.namespace));
         group_by_objects(&mut contents.snapshot);
         group_by_links(&mut contents.snapshot, &self.criteria());
         let sets = &contents.snapshot.workloads;
-        let existing: Vec<String> = sets.iter().map(|workload| workload.meta.name.clone()).collect();
+        let existing: Vec<String> = sets
+            .iter()
+            .map(|workload| workload.meta.name.clone())
+            .collect();
         let mut names = self.names.clone();
-        for name in self.names.iter().filter(|name| !sets.iter().any(|set| set.is_called(name))) {
+        for name in self
+            .names
+            .iter()
+            .filter(|name| !sets.iter().any(|set| set.is_called(name)))
+        {
             let (others, _) = other_meanings(sets, name);
             if others.is_empty() {
                 let message = not_found_message(name, &scope, &existing, &contents.snapshot.pods);
@@ -330,7 +399,9 @@ impl<'a> StatusView<'a> {
             }
             names.extend(others);
         }
-        contents.snapshot.select(|set| names.is_empty() || names.iter().any(|name| set.is_called(name)));
+        contents
+            .snapshot
+            .select(|set| names.is_empty() || names.iter().any(|name| set.is_called(name)));
         contents.record_gaps();
         if let Some(node) = &self.node {
             select_on_node(&mut contents.snapshot, node)?;
@@ -350,7 +421,9 @@ impl<'a> StatusView<'a> {
             }
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
-        if !self.args.check || doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty() {
+        if !self.args.check
+            || doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty()
+        {
             return Ok(());
         }
         for doubt in doubts {
@@ -360,41 +433,87 @@ impl<'a> StatusView<'a> {
     }
 
     fn nothing_found(&self) -> String {
-        let with = self.args.selector.as_ref().map_or(String::new(), |labels| format!(" with labels {labels}"));
-        match (self.context.namespaces.explicit_namespace(), self.context.namespaces.all_namespaces) {
+        let with = self
+            .args
+            .selector
+            .as_ref()
+            .map_or(String::new(), |labels| format!(" with labels {labels}"));
+        match (
+            self.context.namespaces.explicit_namespace(),
+            self.context.namespaces.all_namespaces,
+        ) {
             (_, true) => format!("No StatefulSet{with} in any namespace."),
             (Some(name), false) => format!("No StatefulSet{with} in namespace {name}."),
-            (None, false) => format!("No StatefulSet{with} in this namespace; use -A for all namespaces."),
+            (None, false) => {
+                format!("No StatefulSet{with} in this namespace; use -A for all namespaces.")
+            }
         }
     }
 
     fn criteria(&self) -> Criteria {
-        Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probes.engine.engine.clone() }
+        Criteria {
+            max_lag_bytes: self.args.max_lag.0,
+            engine: self.args.probes.engine.engine.clone(),
+        }
     }
 
     /// Returns the text, and for each database that fails `--check` the reason.
-    fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Vec<String>), Failure> {
+    fn render(
+        &self,
+        snapshot: &Snapshot,
+        screen: &Screen,
+    ) -> Result<(String, Vec<String>), Failure> {
         let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
         let mut doubts = Vec::new();
-        let databases = snapshot.databases().into_iter().map(|sets| Report::of_sets(analysis.database(&sets).sets));
-        let databases = databases.inspect(|reports| doubts.extend(self.args.check.then(|| doubt(reports)).flatten()));
-        let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
-        let layout = Layout { width: wide, no_headers: self.args.no_headers };
-        let unexpected = |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
+        let databases = snapshot
+            .databases()
+            .into_iter()
+            .map(|sets| Report::of_sets(analysis.database(&sets).sets));
+        let databases = databases
+            .inspect(|reports| doubts.extend(self.args.check.then(|| doubt(reports)).flatten()));
+        let wide = if self.args.output == Some(Output::Wide) {
+            Width::Wide
+        } else {
+            Width::Default
+        };
+        let layout = Layout {
+            width: wide,
+            no_headers: self.args.no_headers,
+        };
+        let unexpected =
+            |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
         if let (Some(node), None | Some(Output::Wide)) = (&self.node, self.args.output) {
             databases.for_each(drop);
-            return Ok((view::drain::members(&self.members_on(snapshot, node), screen), doubts));
+            return Ok((
+                view::drain::members(&self.members_on(snapshot, node), screen),
+                doubts,
+            ));
         }
         if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
-            let lines: Vec<Line> = databases.map(|reports| Line::of(&Report::of_database(&reports))).collect();
-            let namespaces = if self.spans_namespaces(snapshot) { Namespaces::Shown } else { Namespaces::Hidden };
-            let text = if lines.is_empty() { String::new() } else { list::render(&lines, namespaces, layout, screen) };
+            let lines: Vec<Line> = databases
+                .map(|reports| Line::of(&Report::of_database(&reports)))
+                .collect();
+            let namespaces = if self.spans_namespaces(snapshot) {
+                Namespaces::Shown
+            } else {
+                Namespaces::Hidden
+            };
+            let text = if lines.is_empty() {
+                String::new()
+            } else {
+                list::render(&lines, namespaces, layout, screen)
+            };
             return Ok((text, doubts));
         }
         let mut reports: Vec<Report> = Vec::new();
         for mut sets in databases {
-            advise::check_commands(snapshot, &criteria, self.args.probes.engine.container.as_deref(), &mut sets);
+            advise::check_commands(
+                snapshot,
+                &criteria,
+                self.args.probes.engine.container.as_deref(),
+                &mut sets,
+            );
             reports.append(&mut sets);
         }
         for report in &mut reports {
@@ -406,8 +525,9 @@ impl<'a> StatusView<'a> {
             Some(Output::Prometheus) => view::prometheus::metrics(&reports, snapshot.taken_at),
             Some(Output::Name) => json::names(&reports),
             Some(Output::Wide) | None => {
-                let screens: Vec<String> =
-                    Report::by_database(&reports).map(|sets| status::render(sets, layout, screen)).collect();
+                let screens: Vec<String> = Report::by_database(&reports)
+                    .map(|sets| status::render(sets, layout, screen))
+                    .collect();
                 screens.join("\n")
             }
         };
@@ -415,19 +535,45 @@ impl<'a> StatusView<'a> {
     }
 
     fn situation<'s>(&'s self, snapshot: &'s Snapshot, set: &Workload) -> Option<Situation<'s>> {
-        Situation::new(snapshot, &set.meta.uid, self.args.probes.engine.container.as_deref(), &self.criteria())
+        Situation::new(
+            snapshot,
+            &set.meta.uid,
+            self.args.probes.engine.container.as_deref(),
+            &self.criteria(),
+        )
     }
 
     /// The members on a node, as `drain` shows them.
     fn members_on(&self, snapshot: &Snapshot, node: &NodeName) -> view::drain::Outline {
-        let request = Drain { node: node.clone(), for_good: false, overrides: Overrides::default() };
-        let database = |sets: Vec<&Workload>| {
-            let (namespace, name) = (sets[0].meta.namespace.clone(), sets[0].database_name().to_owned());
-            let members = departures(&self.situation(snapshot, sets[0])?, &request);
-            Some(view::drain::Database { namespace, name, members, plans: Vec::new() })
+        let request = Drain {
+            node: node.clone(),
+            for_good: false,
+            overrides: Overrides::default(),
         };
-        let databases = snapshot.databases().into_iter().filter_map(database).collect();
-        view::drain::Outline { node: node.clone(), cluster: self.cluster.clone(), for_good: false, databases }
+        let database = |sets: Vec<&Workload>| {
+            let (namespace, name) = (
+                sets[0].meta.namespace.clone(),
+                sets[0].database_name().to_owned(),
+            );
+            let members = departures(&self.situation(snapshot, sets[0])?, &request);
+            Some(view::drain::Database {
+                namespace,
+                name,
+                members,
+                plans: Vec::new(),
+            })
+        };
+        let databases = snapshot
+            .databases()
+            .into_iter()
+            .filter_map(database)
+            .collect();
+        view::drain::Outline {
+            node: node.clone(),
+            cluster: self.cluster.clone(),
+            for_good: false,
+            databases,
+        }
     }
 
     fn spans_namespaces(&self, snapshot: &Snapshot) -> bool {
@@ -449,12 +595,16 @@ impl<'a> StatusView<'a> {
                 let stamp = self.stamp();
                 let mut collecting = std::pin::pin!(self.collect(cluster, Draft::Never));
                 let collected = loop {
-                    match (tokio::time::timeout(WATCH_STALE_AFTER, &mut collecting).await, &last) {
+                    match (
+                        tokio::time::timeout(WATCH_STALE_AFTER, &mut collecting).await,
+                        &last,
+                    ) {
                         (Ok(collected), _) => break collected,
-                        // Only a terminal can be redrawn; in a pipe, each screen follows the one before.
+                        // Only a terminal can be redrawn; in a pipe, each screen follows the one
+                        // before.
                         (Err(_), Some(last)) if self.context.ui.is_terminal() => {
-                            let (Written::All | Written::ReaderGone) =
-                                redraw.draw(&stale_screen("no response yet", last), &self.stamp())?;
+                            let (Written::All | Written::ReaderGone) = redraw
+                                .draw(&stale_screen("no response yet", last), &self.stamp())?;
                         }
                         (Err(_), Some(_) | None) => {}
                     }
@@ -474,11 +624,15 @@ impl<'a> StatusView<'a> {
     }
 
     fn stamp(&self) -> String {
-        (self.context.now)().to_zoned(jiff::tz::TimeZone::system()).strftime("%H:%M:%S").to_string()
+        (self.context.now)()
+            .to_zoned(jiff::tz::TimeZone::system())
+            .strftime("%H:%M:%S")
+            .to_string()
     }
 
-    /// One screen of `--watch`. An API error is shown above the last state and does not end the command. Only an error in the first
-    /// round does: a wrong name or a missing permission would never go away.
+    /// One screen of `--watch`. An API error is shown above the last state and does not end the
+    /// command. Only an error in the first round does: a wrong name or a missing permission would
+    /// never go away.
     fn render_watch_screen(
         &self,
         collected: Result<Collected, Failure>,
@@ -489,21 +643,31 @@ impl<'a> StatusView<'a> {
             (Ok(mut collected), _) => {
                 let mut first_usage = last.take().map(|last| last.first_usage).unwrap_or_default();
                 for usage in &mut collected.snapshot.usage {
-                    match first_usage
-                        .iter()
-                        .find(|first| (&first.namespace, &first.claim) == (&usage.namespace, &usage.claim))
-                    {
+                    match first_usage.iter().find(|first| {
+                        (&first.namespace, &first.claim) == (&usage.namespace, &usage.claim)
+                    }) {
                         Some(first) => usage.seconds_until_full = usage.extrapolate(first),
                         None => first_usage.push(usage.clone()),
                     }
                 }
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
-                let text = if text.is_empty() { format!("{}\n", self.nothing_found()) } else { text };
-                *last = Some(LastScreen { at: stamp.to_owned(), text: text.clone(), first_usage });
+                let text = if text.is_empty() {
+                    format!("{}\n", self.nothing_found())
+                } else {
+                    text
+                };
+                *last = Some(LastScreen {
+                    at: stamp.to_owned(),
+                    text: text.clone(),
+                    first_usage,
+                });
                 Ok(text)
             }
             (Err(failure), None) => Err(failure),
-            (Err(failure), Some(last)) => Ok(stale_screen(&format!("error: {} (retrying)", failure.message), last)),
+            (Err(failure), Some(last)) => Ok(stale_screen(
+                &format!("error: {} (retrying)", failure.message),
+                last,
+            )),
         }
     }
 }
@@ -511,7 +675,12 @@ impl<'a> StatusView<'a> {
 /// Why a database fails `--check`, with its name.
 fn doubt(reports: &[Report]) -> Option<String> {
     let report = Report::of_database(reports);
-    Some(format!("{} in {}: {}", report.head.database_subject(), report.head.namespace, report.doubt()?))
+    Some(format!(
+        "{} in {}: {}",
+        report.head.database_subject(),
+        report.head.namespace,
+        report.doubt()?
+    ))
 }
 
 /// The last screen of `--watch`, and its time.

@@ -9,16 +9,26 @@ impl StatusView<'_> {
     /// Prints one document after another. Only an error in the first read ends it.
     pub(super) async fn stream(&self, cluster: &Cluster) -> Result<(), Failure> {
         if self.args.output == Some(Output::Prometheus) {
-            return Err(Failure::new(FailureKind::Usage, "-o prometheus cannot be used with --watch"));
+            return Err(Failure::new(
+                FailureKind::Usage,
+                "-o prometheus cannot be used with --watch",
+            ));
         }
-        let separator = if self.args.output == Some(Output::Yaml) { "---\n" } else { "" };
+        let separator = if self.args.output == Some(Output::Yaml) {
+            "---\n"
+        } else {
+            ""
+        };
         let (ui, mut last) = (&self.context.ui, None);
         let documents = async {
             loop {
                 match self.collect(cluster, Draft::Never).await {
-                    Err(failure) if last.is_some() => ui.warn(&format!("{} (retrying)", failure.message)),
+                    Err(failure) if last.is_some() => {
+                        ui.warn(&format!("{} (retrying)", failure.message))
+                    }
                     collected => {
-                        let document = self.render_watch_screen(collected, &self.stamp(), &mut last)?;
+                        let document =
+                            self.render_watch_screen(collected, &self.stamp(), &mut last)?;
                         if ui.print(&format!("{separator}{document}"))? == Written::ReaderGone {
                             return Ok(());
                         }

@@ -23,12 +23,13 @@ const CLUSTER: &str = "cluster";
 
 const GOAL: &str = "ready and in sync";
 
-/// For each database, by namespace and name: what it is waited for; `None` if it is ready and in sync.
+/// For each database, by namespace and name: what it is waited for; `None` if it is ready and in
+/// sync.
 type Awaited = BTreeMap<String, Option<String>>;
 
 impl StatusView<'_> {
-    /// Waits until all selected databases are ready and in sync. Only an error in the first read ends it: the API server may restart
-    /// with a node.
+    /// Waits until all selected databases are ready and in sync. Only an error in the first read
+    /// ends it: the API server may restart with a node.
     pub(super) async fn wait(&self, cluster: &Cluster) -> Result<(), Failure> {
         let deadline = Instant::now() + self.args.timeout;
         let (mut last, mut hint) = (Awaited::new(), None);
@@ -40,16 +41,27 @@ impl StatusView<'_> {
                 }
                 Ok(mut collected) => {
                     // Few pipelines may ask kubelets, and members are in sync without that.
-                    collected.snapshot.gaps.retain(|gap| gap.resource != Resource::Usage);
+                    collected
+                        .snapshot
+                        .gaps
+                        .retain(|gap| gap.resource != Resource::Usage);
                     let (awaited, first) = self.awaited(&collected.snapshot);
                     hint = first;
                     awaited
                 }
                 Err(failure) if last.is_empty() => return Err(failure),
-                Err(failure) => last.clone().into_iter().chain([(CLUSTER.to_owned(), Some(failure.message))]).collect(),
+                Err(failure) => last
+                    .clone()
+                    .into_iter()
+                    .chain([(CLUSTER.to_owned(), Some(failure.message))])
+                    .collect(),
             };
             self.print_changes(&last, &awaited)?;
-            let waiting: Vec<&String> = awaited.iter().filter(|(_, why)| why.is_some()).map(|(name, _)| name).collect();
+            let waiting: Vec<&String> = awaited
+                .iter()
+                .filter(|(_, why)| why.is_some())
+                .map(|(name, _)| name)
+                .collect();
             if waiting.is_empty() {
                 return self.print_line(&match awaited.keys().collect::<Vec<_>>()[..] {
                     [only] => format!("{only} is {GOAL}"),
@@ -57,12 +69,20 @@ impl StatusView<'_> {
                 });
             }
             if Instant::now() >= deadline {
-                let message =
-                    format!("not {GOAL} after {}: {}", phrase::duration(self.args.timeout.as_secs()), few(&waiting));
-                return Err(hint.into_iter().fold(Failure::new(FailureKind::Findings, message), Failure::hint));
+                let message = format!(
+                    "not {GOAL} after {}: {}",
+                    phrase::duration(self.args.timeout.as_secs()),
+                    few(&waiting)
+                );
+                return Err(hint
+                    .into_iter()
+                    .fold(Failure::new(FailureKind::Findings, message), Failure::hint));
             }
             last = awaited;
-            tokio::time::sleep_until(deadline.min(Instant::now() + started.elapsed().max(INTERVAL))).await;
+            tokio::time::sleep_until(
+                deadline.min(Instant::now() + started.elapsed().max(INTERVAL)),
+            )
+            .await;
         }
     }
 
@@ -70,21 +90,36 @@ impl StatusView<'_> {
     fn awaited(&self, snapshot: &Snapshot) -> (Awaited, Option<String>) {
         let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
-        let gap = snapshot.gap(Resource::StatefulSets).map(|gap| (CLUSTER.to_owned(), Some(gap.to_string())));
+        let gap = snapshot
+            .gap(Resource::StatefulSets)
+            .map(|gap| (CLUSTER.to_owned(), Some(gap.to_string())));
         let (mut awaited, mut hint) = (Awaited::from_iter(gap), None);
         for sets in snapshot.databases() {
             let reports = Report::of_sets(analysis.database(&sets).sets);
             let first: &Workload = sets[0];
             let mut report = Report::of_database(&reports).into_owned();
-            // No wait mends a precaution, and a drain causes some: members that moved now share a node.
-            report.findings.retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
-            // A partial drain leaves members running on its cordoned node, and continues only after this wait.
+            // No wait mends a precaution, and a drain causes some: members that moved now share a
+            // node.
+            report
+                .findings
+                .retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
+            // A partial drain leaves members running on its cordoned node, and continues only after
+            // this wait.
             if report.head.is_ready() {
-                report.findings.retain(|finding| finding.code != Code::VolumeNodeCordoned);
+                report
+                    .findings
+                    .retain(|finding| finding.code != Code::VolumeNodeCordoned);
             }
-            let why = report.doubt().or_else(|| self.situation(snapshot, first)?.out_of_sync());
+            let why = report
+                .doubt()
+                .or_else(|| self.situation(snapshot, first)?.out_of_sync());
             let (namespace, name) = (&first.meta.namespace, first.database_name());
-            let status = || format!("`{}` shows what to do", kubectl("stateful status {} -n {}", &[&name, namespace]));
+            let status = || {
+                format!(
+                    "`{}` shows what to do",
+                    kubectl("stateful status {} -n {}", &[&name, namespace])
+                )
+            };
             hint = hint.or_else(|| why.is_some().then(status));
             awaited.insert(format!("{namespace}/{name}"), why);
         }
@@ -97,17 +132,29 @@ impl StatusView<'_> {
         for (name, why) in now {
             let earlier = before.get(name).and_then(Option::as_deref);
             if why.as_deref().map(without_amounts) != earlier.map(without_amounts) && !is_over {
-                self.print_line(&format!("{name:width$}  {}", why.as_deref().unwrap_or(GOAL)))?;
+                self.print_line(&format!(
+                    "{name:width$}  {}",
+                    why.as_deref().unwrap_or(GOAL)
+                ))?;
             }
         }
         Ok(())
     }
 
     fn print_line(&self, line: &str) -> Result<(), Failure> {
-        let (ui, stamp, line) = (&self.context.ui, format!("{}  ", self.stamp()), text::clean(line));
-        let width = ui.screen().width.map(|width| width.saturating_sub(stamp.len()).max(1));
+        let (ui, stamp, line) = (
+            &self.context.ui,
+            format!("{}  ", self.stamp()),
+            text::clean(line),
+        );
+        let width = ui
+            .screen()
+            .width
+            .map(|width| width.saturating_sub(stamp.len()).max(1));
         let lines = match width.filter(|width| text::width(&line) > *width) {
-            Some(width) => text::wrap(&line, width, width).join(&format!("\n{}", " ".repeat(stamp.len()))),
+            Some(width) => {
+                text::wrap(&line, width, width).join(&format!("\n{}", " ".repeat(stamp.len())))
+            }
             None => line.into_owned(),
         };
         let (Written::All | Written::ReaderGone) = ui.print(&format!("{stamp}{lines}\n"))?;
@@ -119,6 +166,8 @@ impl StatusView<'_> {
 fn without_amounts(reason: &str) -> Vec<&str> {
     reason
         .split(' ')
-        .filter(|word| !word.starts_with(|first: char| first.is_ascii_digit()) || word.contains('/'))
+        .filter(|word| {
+            !word.starts_with(|first: char| first.is_ascii_digit()) || word.contains('/')
+        })
         .collect()
 }

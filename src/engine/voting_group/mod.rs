@@ -1,7 +1,9 @@
-//! Clusters that need a majority: which members vote, which are up, and whether the remaining ones have a quorum.
+//! Clusters that need a majority: which members vote, which are up, and whether the remaining ones
+//! have a quorum.
 //!
-//! An engine provides the state of each member ([`RaftRole`]) and the cluster's member list ([`VotingMember`]); the rest is the same for all. If the
-//! member list is unknown, no member is safe to stop.
+//! An engine provides the state of each member ([`RaftRole`]) and the cluster's member list
+//! ([`VotingMember`]); the rest is the same for all. If the member list is unknown, no member is
+//! safe to stop.
 
 mod removal;
 
@@ -11,8 +13,8 @@ use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
 use super::shortage::{check_quorum, check_remaining_voters};
 use crate::model::{
-    Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule, Severity, Topology,
-    Workload,
+    Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule,
+    Severity, Topology, Workload,
 };
 use crate::phrase::{count, list};
 
@@ -30,9 +32,16 @@ pub(crate) fn leaderless_findings(
 ) -> Vec<Finding> {
     let isolated = responders.iter().filter(|(_, has_leader)| !has_leader);
     if responders.iter().any(|(_, has_leader)| *has_leader) {
-        let outside =
-            |pod: &Pod| non_member_finding(&pod.name(), "is running but not in the cluster", "its data is unavailable");
-        return isolated.map(|(pod, _)| outside(pod).evidence(format!("it has no {leader}"))).collect();
+        let outside = |pod: &Pod| {
+            non_member_finding(
+                &pod.name(),
+                "is running but not in the cluster",
+                "its data is unavailable",
+            )
+        };
+        return isolated
+            .map(|(pod, _)| outside(pod).evidence(format!("it has no {leader}")))
+            .collect();
     }
     let subject = workload.database_subject();
     let prefix = match responders.len() {
@@ -41,8 +50,15 @@ pub(crate) fn leaderless_findings(
         all => format!("the {all} {member}s of {subject} that responded have"),
     };
     vec![
-        Finding::sentence(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
-            .why(format!("nothing can be written without a quorum of voting {member}s")),
+        Finding::sentence(
+            Severity::Critical,
+            Code::NoPrimary,
+            &subject,
+            format!("{prefix} no {leader}"),
+        )
+        .why(format!(
+            "nothing can be written without a quorum of voting {member}s"
+        )),
     ]
 }
 
@@ -53,7 +69,10 @@ pub(crate) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Findi
 
 /// Returns an address without its port: `10.0.0.7:8201`, `[fd00::7]:8201`.
 pub(crate) fn host(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+    address
+        .rsplit_once(':')
+        .map_or(address, |(host, _)| host)
+        .trim_matches(['[', ']'])
 }
 
 /// The state that a member reports.
@@ -98,7 +117,8 @@ pub(crate) struct VotingMember {
     pub(crate) name: String,
     /// Whether it has a vote.
     pub(crate) is_voter: bool,
-    /// Whether it is up according to the list. The state that the member itself reports takes precedence.
+    /// Whether it is up according to the list. The state that the member itself reports takes
+    /// precedence.
     pub(crate) reachable: Known<bool>,
     /// Its host names and addresses.
     pub(crate) hosts: Vec<String>,
@@ -130,20 +150,28 @@ pub(crate) struct VotingGroup<'a> {
 impl<'a> VotingGroup<'a> {
     /// Whether the member of a pod is the leader.
     pub(crate) fn is_leader(&self, pod: &str) -> bool {
-        self.reports.iter().any(|report| report.role == Ok(RaftRole::Leader) && report.pod.meta.name == pod)
+        self.reports
+            .iter()
+            .any(|report| report.role == Ok(RaftRole::Leader) && report.pod.meta.name == pod)
     }
 
     /// Finds the pod of a list entry: by the ID that its member reports, else by its address.
     pub(crate) fn report_of(&self, member: &VotingMember) -> Option<&MemberReport<'a>> {
-        let is_host =
-            |one: &&MemberReport<'_>| one.id.is_none() && member.hosts.iter().any(|host| one.pod.is_host(host));
-        let own = self.reports.iter().find(|one| one.id.as_ref() == Some(&member.id));
+        let is_host = |one: &&MemberReport<'_>| {
+            one.id.is_none() && member.hosts.iter().any(|host| one.pod.is_host(host))
+        };
+        let own = self
+            .reports
+            .iter()
+            .find(|one| one.id.as_ref() == Some(&member.id));
         own.or_else(|| self.reports.iter().find(is_host))
     }
 
     /// Finds the list entry of a pod; `None` also if the list is unknown.
     pub(crate) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
-        self.listed().iter().find(|member| self.belongs_to(member, pod))
+        self.listed()
+            .iter()
+            .find(|member| self.belongs_to(member, pod))
     }
 
     fn listed(&self) -> &[VotingMember] {
@@ -151,11 +179,12 @@ impl<'a> VotingGroup<'a> {
     }
 
     fn belongs_to(&self, member: &VotingMember, pod: &Pod) -> bool {
-        self.report_of(member).is_some_and(|one| one.pod.meta.name == pod.meta.name)
+        self.report_of(member)
+            .is_some_and(|one| one.pod.meta.name == pod.meta.name)
     }
 
-    /// Finds the member of a pod in the list. If it does not report its ID, it is known to be missing only if all entries belong to other
-    /// pods.
+    /// Finds the member of a pod in the list. If it does not report its ID, it is known to be
+    /// missing only if all entries belong to other pods.
     pub(crate) fn membership(&self, report: &MemberReport<'_>) -> Known<Membership<'_>> {
         let members = match &self.members {
             Known::Value(members) => members,
@@ -165,41 +194,74 @@ impl<'a> VotingGroup<'a> {
             return Known::Value(Membership::Listed(member));
         }
         if report.id.is_none()
-            && members.iter().any(|member| self.report_of(member).is_none() && !self.is_missing_pod(member))
+            && members
+                .iter()
+                .any(|member| self.report_of(member).is_none() && !self.is_missing_pod(member))
         {
             return Known::unknown(UNMATCHED);
         }
-        let leaders = self.reports.iter().filter(|one| one.role == Ok(RaftRole::Leader)).count();
+        let leaders = self
+            .reports
+            .iter()
+            .filter(|one| one.role == Ok(RaftRole::Leader))
+            .count();
         let has_leader = match report.role {
             Ok(RaftRole::Leader) => true,
             Ok(RaftRole::Follower | RaftRole::Learner) => leaders > 1,
             Err(_) if leaders > 1 => {
-                return Known::unknown("it does not respond, and the other members are not in one cluster");
+                return Known::unknown(
+                    "it does not respond, and the other members are not in one cluster",
+                );
             }
             Ok(RaftRole::NoLeader) | Err(_) => false,
         };
-        Known::Value(if has_leader { Membership::OtherCluster } else { Membership::Removed })
+        Known::Value(if has_leader {
+            Membership::OtherCluster
+        } else {
+            Membership::Removed
+        })
     }
 
-    /// Whether an entry has the name of another ordinal of these StatefulSets, whose pod is missing.
+    /// Whether an entry has the name of another ordinal of these StatefulSets, whose pod is
+    /// missing.
     fn is_missing_pod(&self, member: &VotingMember) -> bool {
-        let pods = || self.reports.iter().map(|report| report.pod.meta.name.as_str());
-        let set_of = |pod: &str| Some(pod.rsplit_once('-').filter(|(_, end)| end.parse::<u32>().is_ok())?.0.to_owned());
-        let mut names = member.hosts.iter().filter_map(|host| host.split('.').next());
+        let pods = || {
+            self.reports
+                .iter()
+                .map(|report| report.pod.meta.name.as_str())
+        };
+        let set_of = |pod: &str| {
+            Some(
+                pod.rsplit_once('-')
+                    .filter(|(_, end)| end.parse::<u32>().is_ok())?
+                    .0
+                    .to_owned(),
+            )
+        };
+        let mut names = member
+            .hosts
+            .iter()
+            .filter_map(|host| host.split('.').next());
         names.any(|name| {
             pods().all(|pod| pod != name)
-                && set_of(name).is_some_and(|set| pods().any(|pod| set_of(pod) == Some(set.clone())))
+                && set_of(name)
+                    .is_some_and(|set| pods().any(|pod| set_of(pod) == Some(set.clone())))
         })
     }
 
     /// Returns the report of a pod.
     pub(crate) fn report(&self, pod: &PodName) -> Option<&MemberReport<'a>> {
-        self.reports.iter().find(|report| report.pod.meta.name == pod.0)
+        self.reports
+            .iter()
+            .find(|report| report.pod.meta.name == pod.0)
     }
 
     /// Whether the cluster has a member list, and a pod's member is known to be missing in it.
     fn is_unlisted(&self, report: &MemberReport<'_>) -> bool {
-        let missing = matches!(self.membership(report), Known::Value(Membership::Removed | Membership::OtherCluster));
+        let missing = matches!(
+            self.membership(report),
+            Known::Value(Membership::Removed | Membership::OtherCluster)
+        );
         missing && !self.listed().is_empty()
     }
 
@@ -217,52 +279,92 @@ impl<'a> VotingGroup<'a> {
             pod: self.report_of(member).map(|report| report.pod.name()),
             state: match self.is_reachable(member) {
                 Known::Value(is_up) => is_up.into(),
-                Known::Unknown(why) => {
-                    CopyState::Unknown(format!("it is unknown whether {} is up ({why})", member.name))
-                }
+                Known::Unknown(why) => CopyState::Unknown(format!(
+                    "it is unknown whether {} is up ({why})",
+                    member.name
+                )),
             },
         };
-        Part::voters("voter", self.listed().iter().filter(|member| member.is_voter).map(vote))
+        Part::voters(
+            "voter",
+            self.listed()
+                .iter()
+                .filter(|member| member.is_voter)
+                .map(vote),
+        )
     }
 
     /// A cluster of which too few members run. These often do not respond without a quorum.
     fn stopped_majority(&self, workload: &Workload) -> Option<Finding> {
-        let runs = |pod: &Pod| pod.meta.deleting.is_none() && pod.containers.iter().all(|one| pod.runs(&one.name));
-        let running = self.reports.iter().filter(|report| runs(report.pod)).count();
+        let runs = |pod: &Pod| {
+            pod.meta.deleting.is_none() && pod.containers.iter().all(|one| pod.runs(&one.name))
+        };
+        let running = self
+            .reports
+            .iter()
+            .filter(|report| runs(report.pod))
+            .count();
         let total = self.reports.len().max(workload.replicas as usize);
         (running > 0 && !is_majority(running, total)).then(|| {
             let subject = workload.database_subject();
-            Finding::new(Severity::Critical, Code::NoPrimary, &subject, "has no quorum")
-                .evidence(format!("only {running} of {total} members run"))
-                .why("nothing can be written; the running members may have the last copy of the data")
+            Finding::new(
+                Severity::Critical,
+                Code::NoPrimary,
+                &subject,
+                "has no quorum",
+            )
+            .evidence(format!("only {running} of {total} members run"))
+            .why("nothing can be written; the running members may have the last copy of the data")
         })
     }
 
     /// A cluster without a leader whose member list has only IP addresses that no pod has.
     fn outdated_addresses(&self, workload: &Workload) -> Option<Finding> {
         let is_outdated = |host: &String| {
-            host.parse::<std::net::IpAddr>().is_ok_and(|ip| !ip.is_loopback() && !ip.is_unspecified())
+            host.parse::<std::net::IpAddr>()
+                .is_ok_and(|ip| !ip.is_loopback() && !ip.is_unspecified())
                 && self.reports.iter().all(|report| !report.pod.is_host(host))
         };
-        let mut hosts = self.listed().iter().flat_map(|member| &member.hosts).filter(|host| host.contains(['.', ':']));
-        let first = hosts.next().filter(|first| is_outdated(first) && hosts.all(is_outdated))?;
-        self.reports.iter().all(|report| report.role == Ok(RaftRole::NoLeader)).then(|| {
-            let subject = workload.database_subject();
-            let predicate = "lists its members with IP addresses that no pod has";
-            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, predicate)
+        let mut hosts = self
+            .listed()
+            .iter()
+            .flat_map(|member| &member.hosts)
+            .filter(|host| host.contains(['.', ':']));
+        let first = hosts
+            .next()
+            .filter(|first| is_outdated(first) && hosts.all(is_outdated))?;
+        self.reports
+            .iter()
+            .all(|report| report.role == Ok(RaftRole::NoLeader))
+            .then(|| {
+                let subject = workload.database_subject();
+                let predicate = "lists its members with IP addresses that no pod has";
+                Finding::new(
+                    Severity::Critical,
+                    Code::AddressesChanged,
+                    &subject,
+                    predicate,
+                )
                 .evidence(first)
                 .why("the members cannot reach each other")
                 .option(
-                    "take a snapshot of the volumes, then recover the member list with the DNS names of the pods",
+                    "take a snapshot of the volumes, then recover the member list with the DNS \
+                     names of the pods",
                     None,
                 )
-        })
+            })
     }
 
-    /// Names the leaders if there are several. The member list is then that of only one of their clusters.
+    /// Names the leaders if there are several. The member list is then that of only one of their
+    /// clusters.
     fn several_leaders(&self) -> Option<String> {
-        let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
-        let names: Vec<&str> = leaders.map(|report| report.pod.meta.name.as_str()).collect();
+        let leaders = self
+            .reports
+            .iter()
+            .filter(|report| report.role == Ok(RaftRole::Leader));
+        let names: Vec<&str> = leaders
+            .map(|report| report.pod.meta.name.as_str())
+            .collect();
         (names.len() > 1).then(|| format!("{} are leaders at the same time", list(&names)))
     }
 
@@ -274,27 +376,44 @@ impl<'a> VotingGroup<'a> {
             Known::Unknown(_) if report.role == Ok(RaftRole::NoLeader) => {
                 Some(Rule::Quorum.transient("it has no leader"))
             }
-            Known::Unknown(why) => Some(Rule::Quorum.unknown(format!("its vote is unknown ({why})"))),
-            Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| Rule::Clusters.transient(why)),
+            Known::Unknown(why) => {
+                Some(Rule::Quorum.unknown(format!("its vote is unknown ({why})")))
+            }
+            Known::Value(Membership::Listed(_)) => self
+                .several_leaders()
+                .map(|why| Rule::Clusters.transient(why)),
             Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
                 Some(Rule::Clusters.transient("it is not in the cluster of the other members"))
             }
         };
-        responding.filter_map(|report| Some(judge(report)?.about(report.pod.name()))).collect()
+        responding
+            .filter_map(|report| Some(judge(report)?.about(report.pod.name())))
+            .collect()
     }
 
     /// The number of voters that remain after a removal, including those of other StatefulSets.
     pub(crate) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
-        self.voters().without(|pod| request.removes(pod)).copies.len()
+        self.voters()
+            .without(|pod| request.removes(pod))
+            .copies
+            .len()
     }
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
     pub(crate) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
-        let own =
-            self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
-        if let (Known::Value(Membership::Listed(_)), Some(measured)) = (&own, self.several_leaders()) {
-            return vec![Rule::Clusters.transient(measured).limit("the members must be one cluster")];
+        let own = self.report(&request.name).map_or_else(
+            || Known::unknown("pod not found"),
+            |own| self.membership(own),
+        );
+        if let (Known::Value(Membership::Listed(_)), Some(measured)) =
+            (&own, self.several_leaders())
+        {
+            return vec![
+                Rule::Clusters
+                    .transient(measured)
+                    .limit("the members must be one cluster"),
+            ];
         }
         match own {
             Known::Value(Membership::Listed(member)) if member.is_voter => {}
@@ -307,13 +426,24 @@ impl<'a> VotingGroup<'a> {
         }
         if self.count_remaining_voters(request) == 0 {
             let rule = "the last voter cannot be removed: all data would be lost";
-            return vec![Rule::QuorumKept.permanent("no voter would remain").limit(rule)];
+            return vec![
+                Rule::QuorumKept
+                    .permanent("no voter would remain")
+                    .limit(rule),
+            ];
         }
-        last_pod(request).map_or_else(|| check_remaining_voters(&self.voters(), request), |objection| vec![objection])
+        last_pod(request).map_or_else(
+            || check_remaining_voters(&self.voters(), request),
+            |objection| vec![objection],
+        )
     }
 
-    /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
-    pub(crate) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    /// The reasons not to remove a member whose pod is deleted first: until it is removed, it
+    /// counts as a voter that is down.
+    pub(crate) fn removal_objections_after_stop(
+        &self,
+        request: &RemovalRequest<'_>,
+    ) -> Vec<Objection> {
         let (voters, mut objections) = (self.voters(), self.removal_objections(request));
         if voters.is_on(&request.name) && objections.iter().all(Objection::can_be_overridden) {
             let rule = "the other voters need a quorum to remove a member whose pod is deleted";
@@ -330,17 +460,31 @@ impl<'a> VotingGroup<'a> {
             .filter_map(|one| Some((one.pod, *one.role.as_ref().ok()? != RaftRole::NoLeader)))
             .collect();
         let without_pod = |members: Vec<VotingMember>| {
-            members.into_iter().filter(|member| self.report_of(member).is_none()).map(|member| member.name).collect()
+            members
+                .into_iter()
+                .filter(|member| self.report_of(member).is_none())
+                .map(|member| member.name)
+                .collect()
         };
-        let unlisted = self.reports.iter().filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
+        let unlisted = self
+            .reports
+            .iter()
+            .filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
         let split = |leaders: String| {
             let subject = workload.database_subject();
-            Finding::new(Severity::Critical, Code::TwoPrimaries, &subject, "is split into several clusters")
-                .evidence(leaders)
-                .why("each accepts writes that the others do not have")
+            Finding::new(
+                Severity::Critical,
+                Code::TwoPrimaries,
+                &subject,
+                "is split into several clusters",
+            )
+            .evidence(leaders)
+            .why("each accepts writes that the others do not have")
         };
         let member = |report| Member {
-            is_removed: self.membership(report).map(|membership| matches!(membership, Membership::Removed)),
+            is_removed: self
+                .membership(report)
+                .map(|membership| matches!(membership, Membership::Removed)),
             ..self.member(report)
         };
         Topology {
@@ -362,7 +506,10 @@ impl<'a> VotingGroup<'a> {
                 .chain(unlisted.map(|report| self.unlisted_finding(report)))
                 .chain(self.several_leaders().map(split))
                 .chain(self.outdated_addresses(workload))
-                .chain(self.stopped_majority(workload).filter(|_| responders.is_empty()))
+                .chain(
+                    self.stopped_majority(workload)
+                        .filter(|_| responders.is_empty()),
+                )
                 .collect(),
             ..Topology::unknown([], "")
         }
@@ -392,30 +539,63 @@ impl<'a> VotingGroup<'a> {
     }
 
     fn unlisted_finding(&self, report: &MemberReport<'_>) -> Finding {
-        let state = if report.role.is_ok() { "is running but is" } else { "does not respond and is" };
-        let is_split = matches!(self.membership(report), Known::Value(Membership::OtherCluster));
+        let state = if report.role.is_ok() {
+            "is running but is"
+        } else {
+            "does not respond and is"
+        };
+        let is_split = matches!(
+            self.membership(report),
+            Known::Value(Membership::OtherCluster)
+        );
         let why = if is_split {
             "it is in a second cluster: compare the data before you delete any PVC"
         } else {
             self.role_names.unlisted_hint
         };
-        non_member_finding(&report.pod.name(), &format!("{state} not in the member list"), why)
+        non_member_finding(
+            &report.pod.name(),
+            &format!("{state} not in the member list"),
+            why,
+        )
     }
 
     /// Summarises the cluster: "3 of 3 voters up, leader etcd-1".
     fn summary(&self) -> Option<String> {
-        let voters: Vec<&VotingMember> = self.listed().iter().filter(|member| member.is_voter).collect();
-        let up = voters.iter().filter(|member| self.is_reachable(member) == Known::Value(true)).count();
-        let unknown = voters.iter().filter(|member| self.is_reachable(member).value().is_none()).count();
-        let unknown = if unknown == 0 { String::new() } else { format!(" ({unknown} unknown)") };
-        let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
+        let voters: Vec<&VotingMember> = self
+            .listed()
+            .iter()
+            .filter(|member| member.is_voter)
+            .collect();
+        let up = voters
+            .iter()
+            .filter(|member| self.is_reachable(member) == Known::Value(true))
+            .count();
+        let unknown = voters
+            .iter()
+            .filter(|member| self.is_reachable(member).value().is_none())
+            .count();
+        let unknown = if unknown == 0 {
+            String::new()
+        } else {
+            format!(" ({unknown} unknown)")
+        };
+        let leaders = self
+            .reports
+            .iter()
+            .filter(|report| report.role == Ok(RaftRole::Leader));
         let leader = match &leaders.map(|report| report.pod.name()).collect::<Vec<_>>()[..] {
             [] => String::new(),
             [leader] => format!(", {} {leader}", self.role_names.leader),
             // The member list is that of one side.
             several => return Some(format!("{}s {}", self.role_names.leader, list(several))),
         };
-        (!voters.is_empty()).then(|| format!("{up} of {} up{unknown}{leader}", count(voters.len(), "voter")))
+        (!voters.is_empty()).then(|| {
+            format!(
+                "{up} of {} up{unknown}{leader}",
+                count(voters.len(), "voter")
+            )
+        })
     }
 }
 

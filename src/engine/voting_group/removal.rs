@@ -1,4 +1,5 @@
-//! The removal of a member whose vote counts until another member removes it from the cluster, after its pod is deleted.
+//! The removal of a member whose vote counts until another member removes it from the cluster,
+//! after its pod is deleted.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,35 +33,64 @@ impl VoterRemoval {
         let stale_volume_reason = self.stale_volume_reason.map(str::to_owned);
         let undo = match stale_volume_reason.clone() {
             Some(why) => Undo::Impossible { why },
-            None => Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() },
+            None => Undo::NotNeeded {
+                why: "a server that restarts rejoins automatically".to_owned(),
+            },
         };
         let mut objections = group.removal_objections_after_stop(request);
         let left = group.count_remaining_voters(request);
         objections.extend((left < 2).then(|| {
             let rule = "at least two servers must remain: a single one cannot remove the other";
-            Rule::QuorumKept.permanent(format!("{} would remain", count(left, "server"))).limit(rule)
+            Rule::QuorumKept
+                .permanent(format!("{} would remain", count(left, "server")))
+                .limit(rule)
         }));
-        let member = group.report(&request.name).and_then(|own| group.member_of(own.pod));
-        let after = member.zip(request.any_remaining_server()).map(|(member, via)| {
-            let name = request.name.as_str();
-            let description = format!("{name} is no longer in the member list");
-            let removed = condition::to_check(&WithId::new(&member.id, VoterCheck::Removed), name, description);
-            let description = format!("remove {name} from the member list ({})", self.command_name);
-            let effect = via.command(description, (self.command)(member));
-            Step { when: When::UnlessApplied, ..Step::observed(effect, removed, undo, TIMEOUT) }
-        });
-        Removal { objections, after: after.into_iter().collect(), stale_volume_reason, ..Removal::default() }
+        let member = group
+            .report(&request.name)
+            .and_then(|own| group.member_of(own.pod));
+        let after = member
+            .zip(request.any_remaining_server())
+            .map(|(member, via)| {
+                let name = request.name.as_str();
+                let description = format!("{name} is no longer in the member list");
+                let removed = condition::to_check(
+                    &WithId::new(&member.id, VoterCheck::Removed),
+                    name,
+                    description,
+                );
+                let description =
+                    format!("remove {name} from the member list ({})", self.command_name);
+                let effect = via.command(description, (self.command)(member));
+                Step {
+                    when: When::UnlessApplied,
+                    ..Step::observed(effect, removed, undo, TIMEOUT)
+                }
+            });
+        Removal {
+            objections,
+            after: after.into_iter().collect(),
+            stale_volume_reason,
+            ..Removal::default()
+        }
     }
 
     /// Judges the check of [`Self::plan`]; `None` for any other.
     pub(crate) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
-        let (WithId { id, condition: VoterCheck::Removed }, pod) = condition::parse(check)?;
-        Some(match (self.read)(answers.pods, answers.outputs).members.value() {
-            None => Verdict::unknown("no server returns the member list"),
-            Some(members) => {
-                holds_if(members.iter().all(|member| member.id != id), || format!("{pod} is still in the member list"))
-            }
-        })
+        let (
+            WithId {
+                id,
+                condition: VoterCheck::Removed,
+            },
+            pod,
+        ) = condition::parse(check)?;
+        Some(
+            match (self.read)(answers.pods, answers.outputs).members.value() {
+                None => Verdict::unknown("no server returns the member list"),
+                Some(members) => holds_if(members.iter().all(|member| member.id != id), || {
+                    format!("{pod} is still in the member list")
+                }),
+            },
+        )
     }
 }
 

@@ -16,8 +16,13 @@ impl Compactions {
         if !text.lines().any(pending) {
             return Err("unexpected output: no pending tasks".to_owned());
         }
-        let running = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        let mut running = running.filter(|fields| fields.first().is_some_and(|field| is_host_id(field)));
-        Ok(Self { cleanup_running: running.any(|fields| fields.get(1) == Some(&"Cleanup")) })
+        let running = text
+            .lines()
+            .map(|line| line.split_whitespace().collect::<Vec<_>>());
+        let mut running =
+            running.filter(|fields| fields.first().is_some_and(|field| is_host_id(field)));
+        Ok(Self {
+            cleanup_running: running.any(|fields| fields.get(1) == Some(&"Cleanup")),
+        })
     }
 }

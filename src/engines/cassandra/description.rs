@@ -41,21 +41,30 @@ pub(super) enum Replication {
 
 impl Description {
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let name = text.lines().find_map(|line| line.trim_start().strip_prefix("Name: "));
+        let name = text
+            .lines()
+            .find_map(|line| line.trim_start().strip_prefix("Name: "));
         let name = name.ok_or("unexpected output: no cluster name")?;
-        let schemas = section(text, "Schema versions:").ok_or("unexpected output: no schema versions")?;
-        let reachable =
-            schemas.iter().filter_map(|line| line.split_once(": [")).filter(|(key, _)| *key != "UNREACHABLE");
+        let schemas =
+            section(text, "Schema versions:").ok_or("unexpected output: no schema versions")?;
+        let reachable = schemas
+            .iter()
+            .filter_map(|line| line.split_once(": ["))
+            .filter(|(key, _)| *key != "UNREACHABLE");
         let reachable = reachable.count();
         if reachable == 0 {
             return Err("unexpected output: no schema version".to_owned());
         }
         let versions = section(text, "Database versions:").unwrap_or_default();
-        let keyspaces = section(text, "Keyspaces:").map(|lines| lines.into_iter().map(keyspace).collect());
+        let keyspaces =
+            section(text, "Keyspaces:").map(|lines| lines.into_iter().map(keyspace).collect());
         Ok(Self {
             name: one_line(name),
             schemas: reachable,
-            versions: versions.iter().filter_map(|line| Some(line.split_once(": [")?.0.to_owned())).collect(),
+            versions: versions
+                .iter()
+                .filter_map(|line| Some(line.split_once(": [")?.0.to_owned()))
+                .collect(),
             keyspaces: match keyspaces {
                 Some(Ok(keyspaces)) => Known::Value(keyspaces),
                 Some(Err(why)) => Known::Unknown(why),
@@ -71,18 +80,29 @@ fn section<'a>(text: &'a str, title: &str) -> Option<Vec<&'a str>> {
     let mut lines = text.lines().skip_while(|line| line.trim() != title);
     let title_depth = depth(lines.next()?);
     let inside = lines.take_while(|line| line.trim().is_empty() || depth(line) > title_depth);
-    Some(inside.map(str::trim).filter(|line| !line.is_empty()).collect())
+    Some(
+        inside
+            .map(str::trim)
+            .filter(|line| !line.is_empty())
+            .collect(),
+    )
 }
 
 /// Parses `k2 -> Replication class: SimpleStrategy {replication_factor=2}`.
 fn keyspace(line: &str) -> Result<Keyspace, String> {
-    let parts = line.split_once(" -> Replication class: ").and_then(|(name, rest)| {
-        let (class, options) = rest.trim_end().strip_suffix('}')?.split_once(" {")?;
-        Some((name, class.rsplit('.').next()?, options))
-    });
-    let (name, class, options) = parts.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?;
-    let factors: Option<BTreeMap<String, u32>> =
-        options.split(", ").filter(|option| !option.is_empty()).map(factor).collect();
+    let parts = line
+        .split_once(" -> Replication class: ")
+        .and_then(|(name, rest)| {
+            let (class, options) = rest.trim_end().strip_suffix('}')?.split_once(" {")?;
+            Some((name, class.rsplit('.').next()?, options))
+        });
+    let (name, class, options) =
+        parts.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?;
+    let factors: Option<BTreeMap<String, u32>> = options
+        .split(", ")
+        .filter(|option| !option.is_empty())
+        .map(factor)
+        .collect();
     let replication = match (class, factors) {
         ("LocalStrategy", _) => Replication::Local,
         ("EverywhereStrategy", _) => Replication::Everywhere,
@@ -90,12 +110,17 @@ fn keyspace(line: &str) -> Result<Keyspace, String> {
             let factor = factors.get("replication_factor").copied();
             factor.map_or_else(|| Replication::Other(class.to_owned()), Replication::Simple)
         }
-        ("NetworkTopologyStrategy", Some(factors)) if !factors.contains_key("replication_factor") => {
+        ("NetworkTopologyStrategy", Some(factors))
+            if !factors.contains_key("replication_factor") =>
+        {
             Replication::Datacenters(factors)
         }
         _ => Replication::Other(one_line(class)),
     };
-    Ok(Keyspace { name: name.to_owned(), replication })
+    Ok(Keyspace {
+        name: name.to_owned(),
+        replication,
+    })
 }
 
 /// Parses `dc1=3`, and `dc1=3/1`: three replicas, one of them transient.

@@ -8,7 +8,11 @@ use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{agree, few};
 
 /// Returns all findings of the ring.
-pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Finding> {
+pub(super) fn collect(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+    view: &RingView<'_>,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     for member in view.members.values() {
         found.extend(member_down(probed_pods, member));
@@ -19,7 +23,10 @@ pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &
             Severity::Critical,
             Code::SeparateCluster,
             workload.database_subject(),
-            format!("the nodes of {} form several rings", workload.database_display()),
+            format!(
+                "the nodes of {} form several rings",
+                workload.database_display()
+            ),
         )
         .evidence(split)
         .why("each ring has its own data; a node that is its own only seed starts a new ring")
@@ -35,11 +42,23 @@ pub(super) fn collect(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &
     found
 }
 
-fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
+fn pod_finding(
+    severity: Severity,
+    code: Code,
+    probed: &ProbedPod<'_>,
+    predicate: &str,
+    why: &str,
+) -> Finding {
     Finding::new(severity, code, probed.pod, predicate).why(why)
 }
 
-fn workload_finding(severity: Severity, code: Code, workload: &Workload, message: String, why: &str) -> Finding {
+fn workload_finding(
+    severity: Severity,
+    code: Code,
+    workload: &Workload,
+    message: String,
+    why: &str,
+) -> Finding {
     Finding::sentence(severity, code, workload.database_subject(), message).why(why)
 }
 
@@ -50,24 +69,42 @@ fn member_down(probed_pods: &ProbedPods<'_>, member: &RingMember<'_>) -> Option<
         .get(member.pod?)
         .filter(|probed| member.node.liveness != Liveness::Up && !probed.is_out_of_service())?;
     let name = probed.pod.meta.name.as_str();
-    let others: Vec<&str> = member.reported_up_by.iter().copied().filter(|pod| *pod != name).collect();
-    let disagreement =
-        if others.is_empty() { String::new() } else { format!(", but {} up", format_reporters(&others)) };
+    let others: Vec<&str> = member
+        .reported_up_by
+        .iter()
+        .copied()
+        .filter(|pod| *pod != name)
+        .collect();
+    let disagreement = if others.is_empty() {
+        String::new()
+    } else {
+        format!(", but {} up", format_reporters(&others))
+    };
     let predicate = format!("is {} in the ring", member.state());
-    let evidence = format!("{} down{disagreement}", format_reporters(&member.reported_down_by));
+    let evidence = format!(
+        "{} down{disagreement}",
+        format_reporters(&member.reported_down_by)
+    );
     let why = if others.is_empty() {
         "its data has one replica less, and hints for missed writes are kept for a few hours only"
     } else {
         "nodes that cannot reach each other miss writes until a repair"
     };
-    Some(pod_finding(Severity::Warning, Code::MemberDown, probed, &predicate, why).evidence(evidence))
+    Some(
+        pod_finding(Severity::Warning, Code::MemberDown, probed, &predicate, why)
+            .evidence(evidence),
+    )
 }
 
 fn format_reporters(pods: &[&str]) -> String {
     format!("{} {}", few(pods), agree(pods.len(), "reports it"))
 }
 
-fn membership_change(workload: &Workload, probed_pods: &ProbedPods<'_>, member: &RingMember<'_>) -> Option<Finding> {
+fn membership_change(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+    member: &RingMember<'_>,
+) -> Option<Finding> {
     let activity = match member.node.phase {
         Phase::Normal => return None,
         Phase::Leaving => "is leaving the ring",
@@ -76,14 +113,32 @@ fn membership_change(workload: &Workload, probed_pods: &ProbedPods<'_>, member: 
     };
     let probed = member.pod.and_then(|at| probed_pods.get(at));
     let progress = probed.and_then(|probed| probed.details.netstats.value()?.progress());
-    let progress = progress.map(|progress| format!(", {progress}")).unwrap_or_default();
+    let progress = progress
+        .map(|progress| format!(", {progress}"))
+        .unwrap_or_default();
     let predicate = format!("{activity} ({}){progress}", member.state());
     let why = "do not add or remove nodes, and run no cleanup, until it finishes";
     Some(if let Some(probed) = probed {
-        pod_finding(Severity::Note, Code::MembersChanging, probed, &predicate, why)
+        pod_finding(
+            Severity::Note,
+            Code::MembersChanging,
+            probed,
+            &predicate,
+            why,
+        )
     } else {
-        let message = format!("{} in the ring of {} {predicate}", member.node.address, workload.database_display());
-        workload_finding(Severity::Note, Code::MembersChanging, workload, message, why)
+        let message = format!(
+            "{} in the ring of {} {predicate}",
+            member.node.address,
+            workload.database_display()
+        );
+        workload_finding(
+            Severity::Note,
+            Code::MembersChanging,
+            workload,
+            message,
+            why,
+        )
     })
 }
 
@@ -96,48 +151,94 @@ fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
             Some("it runs but is not in the ring"),
             "it does not start again on the same volume; it can rejoin only with an empty one",
         ),
-        "DRAINED" | "DRAINING" => {
-            ("is drained", Some("it runs but accepts no reads or writes"), "restart it to serve clients again")
-        }
+        "DRAINED" | "DRAINING" => (
+            "is drained",
+            Some("it runs but accepts no reads or writes"),
+            "restart it to serve clients again",
+        ),
         "DECOMMISSION_FAILED" => (
             "failed to decommission (DECOMMISSION_FAILED)",
             None,
             "it is still a member; data that it has streamed so far is on two nodes",
         ),
-        _ if probed.details.info.value().is_some_and(|info| info.native_transport_active == Some(false))
+        _ if probed
+            .details
+            .info
+            .value()
+            .is_some_and(|info| info.native_transport_active == Some(false))
             && mode == "NORMAL" =>
         {
-            ("accepts no client connections (native transport is off)", None, "clients cannot connect to it")
+            (
+                "accepts no client connections (native transport is off)",
+                None,
+                "clients cannot connect to it",
+            )
         }
         _ => return None,
     };
-    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why).optional_evidence(evidence))
+    Some(
+        pod_finding(
+            Severity::Warning,
+            Code::MemberNotServing,
+            probed,
+            predicate,
+            why,
+        )
+        .optional_evidence(evidence),
+    )
 }
 
 /// A node that responds and is neither decommissioned nor in the ring.
 fn check_listed(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Option<Finding> {
-    let id = probed.details.host_id.as_ref().filter(|_| probed.server.is_ok() && !probed.is_out_of_service())?;
+    let id = probed
+        .details
+        .host_id
+        .as_ref()
+        .filter(|_| probed.server.is_ok() && !probed.is_out_of_service())?;
     let missing = !view.members.is_empty() && view.member_of(probed).is_none();
     missing.then(|| {
         let predicate = format!("runs, but its host ID {id} is not in the ring");
         let why = "its data does not count as a replica";
-        pod_finding(Severity::Warning, Code::PodWithoutMember, probed, &predicate, why)
+        pod_finding(
+            Severity::Warning,
+            Code::PodWithoutMember,
+            probed,
+            &predicate,
+            why,
+        )
     })
 }
 
-/// Pods that keep restarting while the ring is complete without them, as after a decommission and `kubectl scale`.
-fn check_restarting(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Vec<Finding> {
+/// Pods that keep restarting while the ring is complete without them, as after a decommission and
+/// `kubectl scale`.
+fn check_restarting(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+    view: &RingView<'_>,
+) -> Vec<Finding> {
     if view.members.is_empty() || view.members.values().any(|member| member.pod.is_none()) {
         return Vec::new();
     }
-    let outside = probed_pods.iter().filter(|probed| probed.server.is_err() && view.member_of(probed).is_none());
+    let outside = probed_pods
+        .iter()
+        .filter(|probed| probed.server.is_err() && view.member_of(probed).is_none());
     restarting_non_members(workload, outside.map(|probed| probed.pod))
 }
 
 fn check_cleanup(probed: &ProbedPod<'_>) -> Option<Finding> {
-    probed.details.compactions.value().filter(|compactions| compactions.cleanup_running)?;
+    probed
+        .details
+        .compactions
+        .value()
+        .filter(|compactions| compactions.cleanup_running)?;
     let why = "removing a node meanwhile can lose data (CASSANDRA-16418): wait until it finishes";
-    Some(pod_finding(Severity::Note, Code::CleanupRunning, probed, "is running a cleanup", why))
+    Some(pod_finding(
+        Severity::Note,
+        Code::CleanupRunning,
+        probed,
+        "is running a cleanup",
+        why,
+    ))
 }
 
 fn check_schema(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
@@ -145,16 +246,34 @@ fn check_schema(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Fin
         .iter()
         .filter(|probed| !probed.is_out_of_service())
         .filter_map(|probed| probed.details.description.value());
-    let schemas = described.map(|description| description.schemas).max().filter(|schemas| *schemas > 1)?;
-    let message = format!("the nodes of {} have {schemas} schema versions", workload.database_display());
-    let why = "reads and writes of the affected tables fail; expected only for a moment after a schema change";
-    Some(workload_finding(Severity::Warning, Code::SchemaDisagreement, workload, message, why))
+    let schemas = described
+        .map(|description| description.schemas)
+        .max()
+        .filter(|schemas| *schemas > 1)?;
+    let message = format!(
+        "the nodes of {} have {schemas} schema versions",
+        workload.database_display()
+    );
+    let why = "reads and writes of the affected tables fail; expected only for a moment after a \
+               schema change";
+    Some(workload_finding(
+        Severity::Warning,
+        Code::SchemaDisagreement,
+        workload,
+        message,
+        why,
+    ))
 }
 
 /// Keyspaces of users with replication factor 1, in a ring of several nodes.
-fn check_single_copies(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<Finding> {
-    let Known::Value(keyspaces) =
-        probed_pods.iter().find_map(|probed| Some(&probed.details.description.value()?.keyspaces))?
+fn check_single_copies(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+    view: &RingView<'_>,
+) -> Option<Finding> {
+    let Known::Value(keyspaces) = probed_pods
+        .iter()
+        .find_map(|probed| Some(&probed.details.description.value()?.keyspaces))?
     else {
         return None;
     };
@@ -163,13 +282,23 @@ fn check_single_copies(workload: &Workload, probed_pods: &ProbedPods<'_>, view: 
         Replication::Datacenters(factors) => factors.values().sum::<u32>() == 1,
         Replication::Local | Replication::Everywhere | Replication::Other(_) => false,
     };
-    let user_keyspaces = keyspaces
-        .iter()
-        .filter(|keyspace| !keyspace.name.starts_with("system") && is_unreplicated(&keyspace.replication));
-    let names: Vec<&str> = user_keyspaces.map(|keyspace| keyspace.name.as_str()).collect();
+    let user_keyspaces = keyspaces.iter().filter(|keyspace| {
+        !keyspace.name.starts_with("system") && is_unreplicated(&keyspace.replication)
+    });
+    let names: Vec<&str> = user_keyspaces
+        .map(|keyspace| keyspace.name.as_str())
+        .collect();
     (!names.is_empty() && view.members.len() > 1).then(|| {
-        let (noun, has) = if names.len() == 1 { ("keyspace", "has") } else { ("keyspaces", "have") };
-        let message = format!("{noun} {} of {} {has} replication factor 1", few(&names), workload.database_display());
+        let (noun, has) = if names.len() == 1 {
+            ("keyspace", "has")
+        } else {
+            ("keyspaces", "have")
+        };
+        let message = format!(
+            "{noun} {} of {} {has} replication factor 1",
+            few(&names),
+            workload.database_display()
+        );
         let why = "rows are unavailable while their node is down, and lost if its volume is lost";
         workload_finding(Severity::Warning, Code::SingleCopy, workload, message, why)
     })

@@ -22,20 +22,35 @@ pub(super) struct Info {
 impl Info {
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let nodetool_field = |key: &str| {
-            let has_key = |line: &&str| line.split_once(':').is_some_and(|(name, _)| name.trim_end() == key);
-            text.lines().find(has_key).and_then(|line| Some(line.split_once(':')?.1.trim()))
+            let has_key = |line: &&str| {
+                line.split_once(':')
+                    .is_some_and(|(name, _)| name.trim_end() == key)
+            };
+            text.lines()
+                .find(has_key)
+                .and_then(|line| Some(line.split_once(':')?.1.trim()))
         };
-        let script_field = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
-        let host_id = nodetool_field("ID").filter(|id| is_host_id(id)).ok_or("unexpected output: no host ID")?;
+        let script_field = |key: &str| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(key))
+                .map(str::trim)
+        };
+        let host_id = nodetool_field("ID")
+            .filter(|id| is_host_id(id))
+            .ok_or("unexpected output: no host ID")?;
         let connections = script_field("connections ").and_then(|number| number.parse().ok());
-        let authenticator = script_field("authenticator ").map(|class| class.rsplit('.').next().unwrap_or_default());
+        let authenticator = script_field("authenticator ")
+            .map(|class| class.rsplit('.').next().unwrap_or_default());
         Ok(Self {
             host_id: host_id.to_owned(),
             gossip_active: nodetool_field("Gossip active").and_then(|value| value.parse().ok()),
-            native_transport_active: nodetool_field("Native Transport active").and_then(|value| value.parse().ok()),
+            native_transport_active: nodetool_field("Native Transport active")
+                .and_then(|value| value.parse().ok()),
             connections: Known::or_unknown(connections, "not counted"),
             seeds: Known::or_unknown(
-                script_field("seeds ").map(seeds).filter(|seeds| !seeds.is_empty()),
+                script_field("seeds ")
+                    .map(seeds)
+                    .filter(|seeds| !seeds.is_empty()),
                 "cassandra.yaml not found, or it has no seeds",
             ),
             requires_login: Known::or_unknown(
@@ -51,7 +66,9 @@ fn seeds(text: &str) -> Vec<String> {
     let quoted = text.split(['"', '\'']).nth(1);
     let bare = || text.split(['}', ']', '#']).next().unwrap_or_default();
     let list = quoted.unwrap_or_else(bare).split(',').map(str::trim);
-    list.filter(|seed| !seed.is_empty()).map(str::to_owned).collect()
+    list.filter(|seed| !seed.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 #[cfg(test)]
@@ -60,7 +77,11 @@ mod tests {
 
     #[test]
     fn seeds_are_parsed_from_both_yaml_styles() {
-        for text in ["\"ca-0.ca, ca-1.ca:7000\"", " 'ca-0.ca,ca-1.ca:7000' # two", "ca-0.ca,ca-1.ca:7000}]"] {
+        for text in [
+            "\"ca-0.ca, ca-1.ca:7000\"",
+            " 'ca-0.ca,ca-1.ca:7000' # two",
+            "ca-0.ca,ca-1.ca:7000}]",
+        ] {
             assert_eq!(seeds(text), ["ca-0.ca", "ca-1.ca:7000"], "{text}");
         }
         assert_eq!(seeds(" # none"), [] as [&str; 0]);

@@ -1,8 +1,10 @@
 //! Cassandra, and products with its nodetool.
 //!
-//! Five probes per pod, each one run of nodetool with its own timeout, because each starts a JVM (`probe.sh`): `status` and `info`
-//! identify the members; then `netstats`, `describecluster` and `compactionstats`. A decommissioned node still responds and still
-//! lists the others, so only the view of nodes in the ring counts. The recordings in `tests/data/cassandra` are from Cassandra 5.0.6.
+//! Five probes per pod, each one run of nodetool with its own timeout, because each starts a JVM
+//! (`probe.sh`): `status` and `info` identify the members; then `netstats`, `describecluster` and
+//! `compactionstats`. A decommissioned node still responds and still lists the others, so only the
+//! view of nodes in the ring counts. The recordings in `tests/data/cassandra` are from Cassandra
+//! 5.0.6.
 
 mod compactions;
 mod description;
@@ -20,11 +22,16 @@ mod tests;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Restart, Resync};
+use crate::engine::{
+    AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Restart, Resync,
+};
 
 /// How a workload is recognised as Cassandra. Port 9042 alone could also be YugabyteDB or Scylla.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("cassandra.datastax.com/cluster", None), ("app.kubernetes.io/name", Some("cassandra"))],
+    labels: &[
+        ("cassandra.datastax.com/cluster", None),
+        ("app.kubernetes.io/name", Some("cassandra")),
+    ],
     images: &["cassandra", "cass", "dse"],
     sidecars: &[
         "yugabyte",
@@ -47,7 +54,12 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "stargate",
     ],
     ports: &[[9042, 7000], [9042, 7001], [9042, 7199]],
-    variables: &["CASSANDRA_SEEDS", "CASSANDRA_ENDPOINT_SNITCH", "CASSANDRA_DC", "CASSANDRA_RACK"],
+    variables: &[
+        "CASSANDRA_SEEDS",
+        "CASSANDRA_ENDPOINT_SNITCH",
+        "CASSANDRA_DC",
+        "CASSANDRA_RACK",
+    ],
 };
 
 /// The entry in `ENGINES`.
@@ -61,11 +73,16 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],
-    resync: Resync::Never("a Cassandra node with an empty volume joins as a new node, unless replace_address is set"),
+    resync: Resync::Never(
+        "a Cassandra node with an empty volume joins as a new node, unless replace_address is set",
+    ),
     role_probes: &[nodetool::Command::Status.id()],
     operations: nodetool::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
-    restart: Restart { drain: |_, server| Some(nodetool::drain(server)), ..Restart::PLAIN },
+    restart: Restart {
+        drain: |_, server| Some(nodetool::drain(server)),
+        ..Restart::PLAIN
+    },
     addition: AdditionMethod {
         joining: Joining::TemplateOnEmptyVolume,
         risk: Some("may start a cluster of its own, or a seed, which joins without data"),

@@ -16,8 +16,15 @@ pub(super) struct Netstats {
 
 impl Netstats {
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let mode = text.lines().find_map(|line| line.strip_prefix("Mode: ")).ok_or("unexpected output: no mode")?;
-        let mut netstats = Self { mode: one_line(mode), total: 0, streamed: 0 };
+        let mode = text
+            .lines()
+            .find_map(|line| line.strip_prefix("Mode: "))
+            .ok_or("unexpected output: no mode")?;
+        let mut netstats = Self {
+            mode: one_line(mode),
+            total: 0,
+            streamed: 0,
+        };
         for (total, streamed) in text.lines().filter_map(parse_stream) {
             netstats.total = netstats.total.saturating_add(total);
             netstats.streamed = netstats.streamed.saturating_add(streamed);
@@ -27,14 +34,18 @@ impl Netstats {
 
     /// Progress of the streams, if there are any: "28% streamed".
     pub(super) fn progress(&self) -> Option<String> {
-        let percent = u128::from(self.streamed) * 100 / u128::from(Some(self.total).filter(|total| *total > 0)?);
+        let percent = u128::from(self.streamed) * 100
+            / u128::from(Some(self.total).filter(|total| *total > 0)?);
         Some(format!("{percent}% streamed"))
     }
 
     /// Remaining and total bytes of the streams, if there are any.
     pub(super) fn measure(&self) -> Option<Measure> {
         let left = self.total.saturating_sub(self.streamed);
-        (self.total > 0).then_some(Measure { remaining: left, total: Some(self.total) })
+        (self.total > 0).then_some(Measure {
+            remaining: left,
+            total: Some(self.total),
+        })
     }
 
     /// Whether the node serves no reads or writes because it was decommissioned or drained.
@@ -47,18 +58,28 @@ impl Netstats {
         self.mode == "DECOMMISSIONED"
     }
 
-    /// Whether the node was only prepared for a stop (`nodetool drain`): it has its data, and is in the ring.
+    /// Whether the node was only prepared for a stop (`nodetool drain`): it has its data, and is in
+    /// the ring.
     pub(super) fn is_drained(&self) -> bool {
         matches!(self.mode.as_str(), "DRAINED" | "DRAINING")
     }
 }
 
-/// Parses `Sending 3 files, 100 bytes total. Already sent 0 files (0.00%), 25 bytes total (25.00%)`.
+/// Parses `Sending 3 files, 100 bytes total. Already sent 0 files (0.00%), 25 bytes total
+/// (25.00%)`.
 fn parse_stream(line: &str) -> Option<(u64, u64)> {
     let line = line.trim_start();
     let begins = line.starts_with("Sending ") || line.starts_with("Receiving ");
-    let (all, done) = line.split_once(" bytes total. Already ").filter(|_| begins)?;
+    let (all, done) = line
+        .split_once(" bytes total. Already ")
+        .filter(|_| begins)?;
     let total = all.rsplit(' ').next()?.parse().ok()?;
-    let streamed = done.split(" bytes total").next()?.rsplit(' ').next()?.parse().ok()?;
+    let streamed = done
+        .split(" bytes total")
+        .next()?
+        .rsplit(' ')
+        .next()?
+        .parse()
+        .ok()?;
     Some((total, streamed))
 }

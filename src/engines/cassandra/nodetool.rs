@@ -7,15 +7,25 @@ use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 use crate::plan::{Step, Undo};
 
 /// Finds nodetool, port and credentials inside the container, and runs one command.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("nodetool.sh"),
+    include_str!("probe.sh")
+);
 
 /// Starts the decommission.
-const DECOMMISSION_SCRIPT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("decommission.sh"));
+const DECOMMISSION_SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("nodetool.sh"),
+    include_str!("decommission.sh")
+);
 
 /// Flushes the memtables and stops serving. It can be repeated.
-const DRAIN_SCRIPT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), "attempt run_nodetool drain\nok\n");
+const DRAIN_SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("nodetool.sh"),
+    "attempt run_nodetool drain\nok\n"
+);
 
 /// Last line of complete output.
 const END: &str = "end";
@@ -36,7 +46,13 @@ pub(super) enum Command {
 }
 
 impl Command {
-    const ALL: [Self; 5] = [Self::Status, Self::Info, Self::Netstats, Self::DescribeCluster, Self::CompactionStats];
+    const ALL: [Self; 5] = [
+        Self::Status,
+        Self::Info,
+        Self::Netstats,
+        Self::DescribeCluster,
+        Self::CompactionStats,
+    ];
 
     /// ID of the probe.
     pub(super) const fn id(self) -> &'static str {
@@ -66,10 +82,17 @@ operations! {
     DRAIN = "cassandra.drain" () => |args| change_argv(DRAIN_SCRIPT, args);
 }
 
-/// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit log to replay.
+/// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit
+/// log to replay.
 pub(super) fn drain(server: &MemberServer) -> Step {
-    let undo = Undo::Impossible { why: "a drained node serves again only after its restart".to_owned() };
-    server.drain(format!("drain {} (nodetool drain)", server.pod.name), DRAIN.with(&[]), undo)
+    let undo = Undo::Impossible {
+        why: "a drained node serves again only after its restart".to_owned(),
+    };
+    server.drain(
+        format!("drain {} (nodetool drain)", server.pod.name),
+        DRAIN.with(&[]),
+        undo,
+    )
 }
 
 /// Creates the probes.
@@ -83,11 +106,19 @@ pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
 }
 
 /// Returns the output of a command, if it is complete.
-pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, command: Command) -> Result<&'a str, String> {
+pub(super) fn output_of<'a>(
+    outputs: &[&'a ProbeOutput],
+    pod: &Pod,
+    command: Command,
+) -> Result<&'a str, String> {
     let text = answer::stdout_of(outputs, pod, command.id())?;
     if text.is_empty() {
         return Err("empty output".to_owned());
     }
-    let body = text.trim_end_matches('\n').strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
-    body.filter(|_| text.ends_with('\n')).ok_or_else(|| "incomplete output".to_owned())
+    let body = text
+        .trim_end_matches('\n')
+        .strip_suffix(END)
+        .filter(|text| text.is_empty() || text.ends_with('\n'));
+    body.filter(|_| text.ends_with('\n'))
+        .ok_or_else(|| "incomplete output".to_owned())
 }

@@ -90,7 +90,11 @@ impl Ring {
                 nodes.push(node.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
             }
         }
-        if nodes.is_empty() { Err("unexpected output: no ring".to_owned()) } else { Ok(Self { nodes }) }
+        if nodes.is_empty() {
+            Err("unexpected output: no ring".to_owned())
+        } else {
+            Ok(Self { nodes })
+        }
     }
 
     pub(super) fn node(&self, host_id: &str) -> Option<&RingNode> {
@@ -98,9 +102,12 @@ impl Ring {
     }
 }
 
-/// Parses a row. Its columns depend on the ring: with one token per node there is no column for the number of tokens.
+/// Parses a row. Its columns depend on the ring: with one token per node there is no column for the
+/// number of tokens.
 fn node(fields: &[&str], datacenter: &str) -> Option<RingNode> {
-    let [state, address, rest @ ..] = fields else { return None };
+    let [state, address, rest @ ..] = fields else {
+        return None;
+    };
     let mut letters = state.chars();
     let liveness = match letters.next()? {
         'U' => Liveness::Up,
@@ -121,7 +128,10 @@ fn node(fields: &[&str], datacenter: &str) -> Option<RingNode> {
         [number, unit, ..] => Some(format!("{number} {unit}")),
         _ => return None,
     };
-    let owns = rest.iter().find(|field| field.ends_with('%')).map(|field| (*field).to_owned());
+    let owns = rest
+        .iter()
+        .find(|field| field.ends_with('%'))
+        .map(|field| (*field).to_owned());
     letters.next().is_none().then(|| RingNode {
         liveness,
         phase,
@@ -136,5 +146,8 @@ fn node(fields: &[&str], datacenter: &str) -> Option<RingNode> {
 /// Whether a word is a UUID.
 pub(super) fn is_host_id(field: &str) -> bool {
     let groups: Vec<usize> = field.split('-').map(str::len).collect();
-    groups == [8, 4, 4, 4, 12] && field.chars().all(|letter| letter == '-' || letter.is_ascii_hexdigit())
+    groups == [8, 4, 4, 4, 12]
+        && field
+            .chars()
+            .all(|letter| letter == '-' || letter.is_ascii_hexdigit())
 }

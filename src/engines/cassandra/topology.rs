@@ -32,14 +32,19 @@ pub(super) struct Details {
 
 /// Parses the output of all pods and determines their host IDs.
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
-    let rings =
-        probed::parse(pods, outputs, |outputs, pod| output_of(outputs, pod, Command::Status).and_then(Ring::read));
+    let rings = probed::parse(pods, outputs, |outputs, pod| {
+        output_of(outputs, pod, Command::Status).and_then(Ring::read)
+    });
     let mut probed_pods = rings.with_details(|pod| Details {
         host_id: None,
         info: known(output_of(outputs, pod, Command::Info).and_then(Info::read)),
         netstats: known(output_of(outputs, pod, Command::Netstats).and_then(Netstats::read)),
-        description: known(output_of(outputs, pod, Command::DescribeCluster).and_then(Description::read)),
-        compactions: known(output_of(outputs, pod, Command::CompactionStats).and_then(Compactions::read)),
+        description: known(
+            output_of(outputs, pod, Command::DescribeCluster).and_then(Description::read),
+        ),
+        compactions: known(
+            output_of(outputs, pod, Command::CompactionStats).and_then(Compactions::read),
+        ),
     });
     identify(&mut probed_pods);
     probed_pods
@@ -48,14 +53,30 @@ pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Probe
 impl ProbedPod<'_> {
     /// Whether the node reports that it was decommissioned or drained.
     pub(super) fn is_out_of_service(&self) -> bool {
-        self.details.netstats.value().is_some_and(Netstats::is_out_of_service)
+        self.details
+            .netstats
+            .value()
+            .is_some_and(Netstats::is_out_of_service)
     }
 
-    /// The ring as the node sees it, if it is in it: after leaving, or without gossip, its view is stale.
+    /// The ring as the node sees it, if it is in it: after leaving, or without gossip, its view is
+    /// stale.
     fn ring_view(&self) -> Option<&Ring> {
-        let gossip_active = self.details.info.value().is_none_or(|info| info.gossip_active != Some(false));
-        let ring = self.server.as_ref().ok().filter(|_| gossip_active && !self.is_out_of_service())?;
-        self.details.host_id.as_ref().is_none_or(|id| ring.node(id).is_some()).then_some(ring)
+        let gossip_active = self
+            .details
+            .info
+            .value()
+            .is_none_or(|info| info.gossip_active != Some(false));
+        let ring = self
+            .server
+            .as_ref()
+            .ok()
+            .filter(|_| gossip_active && !self.is_out_of_service())?;
+        self.details
+            .host_id
+            .as_ref()
+            .is_none_or(|id| ring.node(id).is_some())
+            .then_some(ring)
     }
 }
 
@@ -99,11 +120,16 @@ impl<'s> RingView<'s> {
     /// Combines the views of all nodes; the worst reported state counts.
     pub(super) fn of(probed_pods: &'s ProbedPods<'_>) -> Self {
         let mut members: BTreeMap<&str, RingMember<'_>> = BTreeMap::new();
-        let views = || probed_pods.iter().filter_map(|probed| Some((probed, probed.ring_view()?)));
+        let views = || {
+            probed_pods
+                .iter()
+                .filter_map(|probed| Some((probed, probed.ring_view()?)))
+        };
         for (probed, ring) in views() {
             for node in &ring.nodes {
-                let pod =
-                    probed_pods.iter().position(|probed| probed.details.host_id.as_deref() == Some(&node.host_id));
+                let pod = probed_pods
+                    .iter()
+                    .position(|probed| probed.details.host_id.as_deref() == Some(&node.host_id));
                 let member = members.entry(&node.host_id).or_insert_with(|| RingMember {
                     node,
                     pod,
@@ -122,8 +148,13 @@ impl<'s> RingView<'s> {
             }
         }
         let split = views().find_map(|(probed, ring)| {
-            let (_, missing) = members.iter().find(|(id, member)| member.is_normal() && ring.node(id).is_none())?;
-            Some(format!("the ring of {} does not have {}", probed.pod.meta.name, missing.node.address))
+            let (_, missing) = members
+                .iter()
+                .find(|(id, member)| member.is_normal() && ring.node(id).is_none())?;
+            Some(format!(
+                "the ring of {} does not have {}",
+                probed.pod.meta.name, missing.node.address
+            ))
         });
         Self { members, split }
     }
@@ -148,31 +179,52 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let view = RingView::of(&probed_pods);
     let mut topology = Topology {
         version: version(&probed_pods),
-        members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
+        members: probed_pods
+            .iter()
+            .map(|probed| member(probed, &view))
+            .collect(),
         cluster: summary(&probed_pods, &view),
         members_without_pod: members_without_pod(&view),
-        listed_hosts: view.members.values().map(|member| member.node.address.clone()).collect(),
+        listed_hosts: view
+            .members
+            .values()
+            .map(|member| member.node.address.clone())
+            .collect(),
         findings: findings::collect(workload, &probed_pods, &view),
         ..Topology::unknown([], "")
     };
     for probed in &probed_pods {
         objections::add(&mut topology, probed, &probed_pods, &view);
     }
-    topology.objections.extend(unresponsive_peers(&topology.members, outputs));
+    topology
+        .objections
+        .extend(unresponsive_peers(&topology.members, outputs));
     topology
 }
 
-/// Sets the host ID of each pod: from the node itself, otherwise by an address that no other pod has.
+/// Sets the host ID of each pod: from the node itself, otherwise by an address that no other pod
+/// has.
 fn identify(probed_pods: &mut ProbedPods<'_>) {
-    let reported_id = |probed: &ProbedPod<'_>| probed.details.info.value().map(|info| info.host_id.clone());
+    let reported_id =
+        |probed: &ProbedPod<'_>| probed.details.info.value().map(|info| info.host_id.clone());
     let by_address = |probed: &ProbedPod<'_>| {
         let ip = probed.pod.ip.as_deref()?;
-        probed_pods.iter().filter(|other| other.pod.ip.as_deref() == Some(ip)).nth(1).is_none().then_some(())?;
+        probed_pods
+            .iter()
+            .filter(|other| other.pod.ip.as_deref() == Some(ip))
+            .nth(1)
+            .is_none()
+            .then_some(())?;
         let rings = probed_pods.servers();
-        let mut found = rings.flat_map(|ring| &ring.nodes).filter(|node| node.address == ip);
+        let mut found = rings
+            .flat_map(|ring| &ring.nodes)
+            .filter(|node| node.address == ip);
         found.next().map(|node| node.host_id.clone())
     };
-    let ids: Vec<_> = probed_pods.iter().map(|probed| reported_id(probed).or_else(|| by_address(probed))).collect();
+    let ids: Vec<_> = probed_pods
+        .iter()
+        .map(|probed| reported_id(probed).or_else(|| by_address(probed)))
+        .collect();
     for (probed, host_id) in probed_pods.iter_mut().zip(ids) {
         probed.details.host_id = host_id;
     }
@@ -180,24 +232,35 @@ fn identify(probed_pods: &mut ProbedPods<'_>) {
 
 fn member(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Member {
     let member = view.member_of(probed);
-    let mode = probed.details.netstats.value().map(|netstats| netstats.mode.as_str());
+    let mode = probed
+        .details
+        .netstats
+        .value()
+        .map(|netstats| netstats.mode.as_str());
     let role = match (&probed.server, &probed.details.host_id) {
         (Err(why), _) => Known::unknown(why),
         (Ok(_), None) => Known::unknown("its host ID is unknown"),
-        (Ok(_), Some(_)) if probed.is_out_of_service() || (member.is_none() && !view.members.is_empty()) => {
+        (Ok(_), Some(_))
+            if probed.is_out_of_service() || (member.is_none() && !view.members.is_empty()) =>
+        {
             Known::Value(Role::Detached)
         }
         (Ok(_), Some(_)) if member.is_none() => Known::unknown(NO_RING_VIEW),
         (Ok(_), Some(_)) => Known::Value(Role::Peer),
     };
-    let inactive_mode = mode.filter(|_| probed.is_out_of_service()).map(str::to_lowercase);
+    let inactive_mode = mode
+        .filter(|_| probed.is_out_of_service())
+        .map(str::to_lowercase);
     let unclassified = probed.details.info.value().map(|info| &info.connections);
     Member {
         name: probed.details.host_id.clone(),
         shown_as: inactive_mode.or_else(|| member.map(RingMember::state)),
         share: member.and_then(share),
         sessions: match (unclassified, &probed.details.info) {
-            (Some(Known::Value(number)), _) => Known::Value(Sessions { unclassified: *number, ..Sessions::default() }),
+            (Some(Known::Value(number)), _) => Known::Value(Sessions {
+                unclassified: *number,
+                ..Sessions::default()
+            }),
             (Some(Known::Unknown(why)), _) | (None, Known::Unknown(why)) => Known::unknown(why),
             (None, Known::Value(_)) => Known::unknown("not counted"),
         },
@@ -208,17 +271,27 @@ fn member(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Member {
 
 /// Load and share of the data: "26.55 MiB, 67.4%".
 fn share(member: &RingMember<'_>) -> Option<String> {
-    let parts: Vec<&str> = [&member.node.load, &member.node.owns].into_iter().flatten().map(String::as_str).collect();
+    let parts: Vec<&str> = [&member.node.load, &member.node.owns]
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// The version that all servers have, from the first node that reports it.
 fn version(probed_pods: &ProbedPods<'_>) -> Known<String> {
-    let reported = probed_pods
-        .iter()
-        .find_map(|probed| probed.details.description.value().filter(|_| !probed.is_out_of_service()));
+    let reported = probed_pods.iter().find_map(|probed| {
+        probed
+            .details
+            .description
+            .value()
+            .filter(|_| !probed.is_out_of_service())
+    });
     let Some(description) = reported else {
-        let reason = probed_pods.iter().find_map(|probed| probed.details.description.why());
+        let reason = probed_pods
+            .iter()
+            .find_map(|probed| probed.details.description.why());
         return Known::unknown(reason.unwrap_or("no pods"));
     };
     match description.versions.as_slice() {
@@ -230,26 +303,48 @@ fn version(probed_pods: &ProbedPods<'_>) -> Known<String> {
 
 /// Summarizes the ring: "cluster shop, 3 of 3 nodes UN in datacenter1".
 fn summary(probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<String> {
-    let name = probed_pods.iter().find_map(|probed| Some(&probed.details.description.value()?.name));
+    let name = probed_pods
+        .iter()
+        .find_map(|probed| Some(&probed.details.description.value()?.name));
     let mut parts = Vec::from_iter(name.map(|name| format!("cluster {name}")));
-    let datacenters: BTreeSet<&str> = view.members.values().map(|member| member.node.datacenter.as_str()).collect();
+    let datacenters: BTreeSet<&str> = view
+        .members
+        .values()
+        .map(|member| member.node.datacenter.as_str())
+        .collect();
     for datacenter in datacenters {
-        let inside = || view.members.values().filter(|member| member.node.datacenter == datacenter);
+        let inside = || {
+            view.members
+                .values()
+                .filter(|member| member.node.datacenter == datacenter)
+        };
         let normal = inside().filter(|member| member.is_normal()).count();
-        parts.push(format!("{normal} of {} nodes UN in {datacenter}", inside().count()));
+        parts.push(format!(
+            "{normal} of {} nodes UN in {datacenter}",
+            inside().count()
+        ));
     }
-    let elsewhere =
-        view.members.values().filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Up).count();
+    let elsewhere = view
+        .members
+        .values()
+        .filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Up)
+        .count();
     parts.extend((elsewhere > 0).then(|| format!("{elsewhere} of other StatefulSets")));
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Members without a pod of this StatefulSet that are down. Members that are up belong to another rack or data center, which
-/// usually has its own StatefulSet.
+/// Members without a pod of this StatefulSet that are down. Members that are up belong to another
+/// rack or data center, which usually has its own StatefulSet.
 fn members_without_pod(view: &RingView<'_>) -> Known<Vec<String>> {
     if view.members.is_empty() {
         return Known::unknown(NO_RING_VIEW);
     }
-    let dead = view.members.values().filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Down);
-    Known::Value(dead.map(|member| format!("{} (host ID {})", member.node.address, member.node.host_id)).collect())
+    let dead = view
+        .members
+        .values()
+        .filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Down);
+    Known::Value(
+        dead.map(|member| format!("{} (host ID {})", member.node.address, member.node.host_id))
+            .collect(),
+    )
 }

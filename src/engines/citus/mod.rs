@@ -1,7 +1,9 @@
-//! Citus: PostgreSQL servers with a coordinator, which clients connect to, and workers, which have the shards.
+//! Citus: PostgreSQL servers with a coordinator, which clients connect to, and workers, which have
+//! the shards.
 //!
-//! Every server is queried like plain PostgreSQL, and for its view of `pg_dist_node`. Changes run on the coordinator, through any
-//! server: the servers can connect to each other without a password from this program. `tests/data/citus` was recorded from Citus 13.0.5 and 15.0.
+//! Every server is queried like plain PostgreSQL, and for its view of `pg_dist_node`. Changes run
+//! on the coordinator, through any server: the servers can connect to each other without a password
+//! from this program. `tests/data/citus` was recorded from Citus 13.0.5 and 15.0.
 
 mod operations;
 mod promotion;
@@ -19,7 +21,9 @@ use crate::engine::condition::judge;
 use crate::engine::fingerprint::{Fingerprint, Recognition};
 use crate::engine::probed::ProbedPod;
 use crate::engine::script::probe_argv;
-use crate::engine::{AdditionMethod, Copies, Engine, Evidence, LeaderTransfer, Promoter, RemovalMethod};
+use crate::engine::{
+    AdditionMethod, Copies, Engine, Evidence, LeaderTransfer, Promoter, RemovalMethod,
+};
 use crate::engines::postgres;
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload};
 use crate::phrase::{count, few};
@@ -80,21 +84,36 @@ struct CitusNode {
 impl NodeList {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let text = stdout_of(outputs, pod, ID)?;
-        let mut list: Self =
-            serde_json::from_str(text).map_err(|error| one_line(&format!("unexpected output: {error}")))?;
-        // A removed worker reports the coordinator's group, and keeps its old metadata, in which it is listed itself.
-        if list.nodes.iter().any(|node| node.groupid != list.group && pod.is_host(&node.nodename)) {
+        let mut list: Self = serde_json::from_str(text)
+            .map_err(|error| one_line(&format!("unexpected output: {error}")))?;
+        // A removed worker reports the coordinator's group, and keeps its old metadata, in which it
+        // is listed itself.
+        if list
+            .nodes
+            .iter()
+            .any(|node| node.groupid != list.group && pod.is_host(&node.nodename))
+        {
             list.nodes.clear();
         }
-        if list.version.is_none() { Err("extension citus not found in this database".to_owned()) } else { Ok(list) }
+        if list.version.is_none() {
+            Err("extension citus not found in this database".to_owned())
+        } else {
+            Ok(list)
+        }
     }
 
     /// Why the server may have shards that were not counted.
     fn other_databases(&self) -> Option<String> {
-        (!self.databases.is_empty()).then(|| one_line(&format!("the shards in {} are unknown", few(&self.databases))))
+        (!self.databases.is_empty()).then(|| {
+            one_line(&format!(
+                "the shards in {} are unknown",
+                few(&self.databases)
+            ))
+        })
     }
 
-    /// Whether it is the coordinator: group 0 with metadata. A removed worker has group 0, too, but no metadata.
+    /// Whether it is the coordinator: group 0 with metadata. A removed worker has group 0, too, but
+    /// no metadata.
     fn is_coordinator(&self) -> bool {
         self.group == 0 && !self.nodes.is_empty()
     }
@@ -109,14 +128,21 @@ impl NodeList {
 
     /// Counts the shards in the server's own group.
     fn shards(&self) -> usize {
-        self.shards.get(&self.group.to_string()).copied().unwrap_or_default()
+        self.shards
+            .get(&self.group.to_string())
+            .copied()
+            .unwrap_or_default()
     }
 }
 
 /// Returns the metadata of a server that has some: a removed worker has none.
 fn metadata<'s>(probed: &'s ProbedPod<'_, NodeList>) -> Result<&'s NodeList, String> {
     let list = probed.answer()?;
-    if list.nodes.is_empty() { Err(format!("{} lists no other nodes", probed.name())) } else { Ok(list) }
+    if list.nodes.is_empty() {
+        Err(format!("{} lists no other nodes", probed.name()))
+    } else {
+        Ok(list)
+    }
 }
 
 /// The entry in `ENGINES`.
@@ -131,9 +157,14 @@ pub(super) const ENGINE: Engine = Engine {
     probes,
     read,
     removal: RemovalMethod::Steps(removal::removal),
-    conditions: &[judge::<removal::NodeCheck>, judge::<postgres::RemovalCheck>, judge::<postgres::PromotionCheck>],
+    conditions: &[
+        judge::<removal::NodeCheck>,
+        judge::<postgres::RemovalCheck>,
+        judge::<postgres::PromotionCheck>,
+    ],
     leader_transfer: LeaderTransfer::Manual(
-        "every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`",
+        "every worker accepts writes for its own shards: move one with `SELECT \
+         citus_move_shard_placement(...)`",
     ),
     promoter: Some(Promoter {
         measure_data_loss: postgres::measure_data_loss,
@@ -142,7 +173,10 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[postgres::PROBE_ID, ID],
     console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
-    copies: Copies { are_full: false, ..Copies::USUAL },
+    copies: Copies {
+        are_full: false,
+        ..Copies::USUAL
+    },
     fixed_settings: postgres::ENGINE.fixed_settings,
     restart: postgres::ENGINE.restart,
     addition: AdditionMethod::by_template_or("SELECT citus_add_node(HOST, PORT)"),
@@ -165,28 +199,43 @@ impl Recognition for Characteristics {
 }
 
 fn probes(_: &Workload, _: &Pod, container: &ContainerName) -> Vec<Probe> {
-    let metadata = Probe { id: ID, container: container.clone(), argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]) };
+    let metadata = Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]),
+    };
     vec![postgres::probe(container), metadata]
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let mut topology = postgres::ENGINE.read(workload, pods, outputs);
-    let list: Vec<Result<NodeList, String>> = pods.iter().map(|pod| NodeList::read(outputs, pod)).collect();
+    let list: Vec<Result<NodeList, String>> = pods
+        .iter()
+        .map(|pod| NodeList::read(outputs, pod))
+        .collect();
     if topology.primaries().count() > 1 {
         accept_group_primaries(&mut topology, &list);
     }
     let mut parts: Vec<String> = list.iter().flatten().map(NodeList::role).collect();
     parts.dedup();
-    let version = list.iter().flatten().find_map(|metadata| metadata.version.as_deref());
-    topology.cluster = version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
+    let version = list
+        .iter()
+        .flatten()
+        .find_map(|metadata| metadata.version.as_deref());
+    topology.cluster =
+        version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
     topology
 }
 
-/// Changes the role of primaries that are the only one of their Citus group: several of them in one StatefulSet are normal.
+/// Changes the role of primaries that are the only one of their Citus group: several of them in one
+/// StatefulSet are normal.
 fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, String>]) {
     let mut objections = Vec::new();
-    for (index, member) in
-        topology.members.iter_mut().enumerate().filter(|(_, one)| one.role == Known::Value(Role::Primary))
+    for (index, member) in topology
+        .members
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, one)| one.role == Known::Value(Role::Primary))
     {
         let local = match list.get(index) {
             Some(Ok(local)) => local,
@@ -196,12 +245,22 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
             }
             None => continue,
         };
-        let in_same_group = |other: &&NodeList| other.group == local.group && !other.nodes.is_empty();
+        let in_same_group =
+            |other: &&NodeList| other.group == local.group && !other.nodes.is_empty();
         if list.iter().flatten().filter(in_same_group).count() > 1 {
             continue;
         }
-        member.role = Known::Value(if local.nodes.is_empty() { Role::Detached } else { Role::Peer });
-        topology.findings.extend(local.nodes.is_empty().then(|| unlisted_member(&ENGINE, &member.pod)));
+        member.role = Known::Value(if local.nodes.is_empty() {
+            Role::Detached
+        } else {
+            Role::Peer
+        });
+        topology.findings.extend(
+            local
+                .nodes
+                .is_empty()
+                .then(|| unlisted_member(&ENGINE, &member.pod)),
+        );
         member.shown_as = Some(local.role());
         member.share = Some(count(local.shards(), "shard"));
         // The groups are separate PostgreSQL clusters: their identifiers and timelines differ.
@@ -215,7 +274,11 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
         let why = match local.shards() {
             _ if local.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
             0 => continue,
-            some => format!("{} {} only here", count(some, "shard"), if some == 1 { "exists" } else { "exist" }),
+            some => format!(
+                "{} {} only here",
+                count(some, "shard"),
+                if some == 1 { "exists" } else { "exist" }
+            ),
         };
         objections.push(Rule::LastCopy.transient(why).about(member.pod.clone()));
     }

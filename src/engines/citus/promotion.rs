@@ -1,4 +1,5 @@
-//! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in `pg_dist_node`.
+//! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in
+//! `pg_dist_node`.
 
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use super::removal::{NodeCheck, NodeState};
@@ -17,21 +18,32 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     let mut promotion = postgres::ENGINE.promotion(answers, request);
     match update_node_list(answers, request) {
         Ok(Some(step)) if !promotion.promote.is_empty() => {
-            promotion.notes.push("queries on its shards fail until pg_dist_node has the new primary".to_owned());
+            promotion.notes.push(
+                "queries on its shards fail until pg_dist_node has the new primary".to_owned(),
+            );
             promotion.after.insert(0, step);
         }
         Ok(_) => {}
         Err(why) => {
-            let measured = format!("entry of {} in pg_dist_node is unknown ({why})", request.candidate.pod.name);
+            let measured = format!(
+                "entry of {} in pg_dist_node is unknown ({why})",
+                request.candidate.pod.name
+            );
             let rule = "the coordinator must find the new primary in pg_dist_node";
-            promotion.objections.push(Rule::StillMember.unknown(measured).limit(rule));
+            promotion
+                .objections
+                .push(Rule::StillMember.unknown(measured).limit(rule));
         }
     }
     promotion
 }
 
-/// Builds the step that updates the host name; none if it is a name that always resolves to the primary.
-fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Result<Option<Step>, String> {
+/// Builds the step that updates the host name; none if it is a name that always resolves to the
+/// primary.
+fn update_node_list(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+) -> Result<Option<Step>, String> {
     let (candidate, to) = (&request.candidate, &request.candidate.pod.name);
     let from = match &request.old_primary {
         OldPrimary::Healthy(member) => member.pod.name.as_str(),
@@ -40,21 +52,43 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
     let probed_pods = answers.parse(NodeList::read);
     let probed = probed_pods.named(to).ok_or("pod not found")?;
     let (pod, list) = (probed.pod, metadata(probed)?);
-    let node = list.nodes.iter().find(|node| node.groupid == list.group).ok_or("its group is not listed")?;
+    let node = list
+        .nodes
+        .iter()
+        .find(|node| node.groupid == list.group)
+        .ok_or("its group is not listed")?;
     let old = answers.pods.iter().find(|pod| pod.meta.name == from);
-    if !is_at(&pod.meta.namespace, from, None, &node.nodename) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
+    if !is_at(&pod.meta.namespace, from, None, &node.nodename)
+        && !old.is_some_and(|old| old.is_host(&node.nodename))
+    {
         return Ok(None);
     }
-    let in_same_domain = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));
-    let host = in_same_domain.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
+    let in_same_domain = node
+        .nodename
+        .strip_prefix(from)
+        .map(|domain| format!("{to}{domain}"));
+    let host = in_same_domain
+        .or_else(|| candidate.host.clone())
+        .ok_or("it has no DNS name")?;
     let (port, group) = (node.nodeport.to_string(), node.groupid.to_string());
-    let update = if node.groupid == 0 { UPDATE_COORDINATOR } else { UPDATE_WORKER };
+    let update = if node.groupid == 0 {
+        UPDATE_COORDINATOR
+    } else {
+        UPDATE_WORKER
+    };
     let effect = candidate.command(
         format!("set {to} as the primary in pg_dist_node (citus_update_node)"),
         update.with(&[&node.nodeid.to_string(), &host, &port]),
     );
-    let found = NodeCheck { host, port, group, state: NodeState::ListedAsPrimary };
+    let found = NodeCheck {
+        host,
+        port,
+        group,
+        state: NodeState::ListedAsPrimary,
+    };
     let found = found.of(to, format!("{to} is in pg_dist_node as the primary"));
-    let undo = Undo::NotNeeded { why: "pg_dist_node must have the current primary".to_owned() };
+    let undo = Undo::NotNeeded {
+        why: "pg_dist_node must have the current primary".to_owned(),
+    };
     Ok(Some(Step::observed(effect, found, undo, METADATA_TIMEOUT)))
 }

@@ -1,7 +1,8 @@
 //! Consul servers.
 //!
-//! One probe per pod: the state of all servers, which each server requests from the leader. `consul` runs with the `CONSUL_*` variables of
-//! its container, which set addresses and tokens. The recordings in `tests/data/consul/1.22` are from a real cluster.
+//! One probe per pod: the state of all servers, which each server requests from the leader.
+//! `consul` runs with the `CONSUL_*` variables of its container, which set addresses and tokens.
+//! The recordings in `tests/data/consul/1.22` are from a real cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,9 @@ use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
 use crate::engine::probed::{self, ProbedPod, ProbedPods};
-use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
+use crate::engine::voting_group::{
+    MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host,
+};
 use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
 
@@ -49,7 +52,8 @@ pub(super) const ENGINE: Engine = Engine {
     read,
     removal: RemovalMethod::Voter(VoterRemoval {
         read: |pods, outputs| voting_group(&probed::parse(pods, outputs, State::read)),
-        // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
+        // `operator raft remove-peer` does not last: the leader adds every server that gossip still
+        // lists.
         command_name: "force-leave",
         command: |member| FORCE_LEAVE.with(&[&member.name]),
         stale_volume_reason: None,
@@ -105,14 +109,26 @@ impl ListedServer {
 }
 
 fn probes(container: &ContainerName) -> Vec<Probe> {
-    let argv = ["consul", "operator", "autopilot", "state", "-format=json"].map(str::to_owned).to_vec();
-    vec![Probe { id: ID, container: container.clone(), argv }]
+    let argv = ["consul", "operator", "autopilot", "state", "-format=json"]
+        .map(str::to_owned)
+        .to_vec();
+    vec![Probe {
+        id: ID,
+        container: container.clone(),
+        argv,
+    }]
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = probed::parse(pods, outputs, State::read);
-    let listed = probed_pods.servers().take(1).flat_map(|state| state.servers.values());
-    let version = common_value(listed.map(|server| server.version.as_str()), probed_pods.first_error());
+    let listed = probed_pods
+        .servers()
+        .take(1)
+        .flat_map(|state| state.servers.values());
+    let version = common_value(
+        listed.map(|server| server.version.as_str()),
+        probed_pods.first_error(),
+    );
     voting_group(&probed_pods).topology(workload, version)
 }
 
@@ -122,7 +138,8 @@ operations! {
 
 impl State {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        serde_json::from_str(stdout_of(outputs, pod, ID)?).map_err(|error| format!("unexpected output: {error}"))
+        serde_json::from_str(stdout_of(outputs, pod, ID)?)
+            .map_err(|error| format!("unexpected output: {error}"))
     }
 }
 
@@ -130,7 +147,10 @@ fn voting_group<'a>(probed_pods: &ProbedPods<'a, State>) -> VotingGroup<'a> {
     let report = |probed: &ProbedPod<'a, State>| {
         let (pod, state) = (probed.pod, &probed.server);
         let find_id = |state: &State| {
-            let found = state.servers.iter().find(|(_, server)| server.hosts().iter().any(|host| pod.is_host(host)));
+            let found = state
+                .servers
+                .iter()
+                .find(|(_, server)| server.hosts().iter().any(|host| pod.is_host(host)));
             found.map(|(id, _)| id.clone())
         };
         let id = state.as_ref().ok().and_then(find_id);
@@ -143,7 +163,13 @@ fn voting_group<'a>(probed_pods: &ProbedPods<'a, State>) -> VotingGroup<'a> {
         MemberReport { pod, id, role }
     };
     let state = probed_pods.servers().next();
-    let listed = state.map(|state| state.servers.iter().map(|(id, server)| voting_member(state, id, server)).collect());
+    let listed = state.map(|state| {
+        state
+            .servers
+            .iter()
+            .map(|(id, server)| voting_member(state, id, server))
+            .collect()
+    });
     VotingGroup {
         reports: probed_pods.iter().map(report).collect(),
         members: Known::or_unknown(listed, probed_pods.first_error().unwrap_or("no pods")),

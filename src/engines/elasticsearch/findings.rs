@@ -24,25 +24,58 @@ pub(super) fn collect(
     product: Product,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
-    let responders: Vec<_> =
-        probed_pods.iter().filter(|one| one.server.is_ok()).map(|one| (one.pod, !one.has_no_master())).collect();
-    found.extend(leaderless_findings(workload, "node", &format!("elected {}", product.master()), &responders));
+    let responders: Vec<_> = probed_pods
+        .iter()
+        .filter(|one| one.server.is_ok())
+        .map(|one| (one.pod, !one.has_no_master()))
+        .collect();
+    found.extend(leaderless_findings(
+        workload,
+        "node",
+        &format!("elected {}", product.master()),
+        &responders,
+    ));
     found.extend(check_health(workload, view));
     found.extend(check_single_copies(workload, view));
-    found.extend(view.settings.value().into_iter().flat_map(|settings| check_allocation_settings(workload, settings)));
+    found.extend(
+        view.settings
+            .value()
+            .into_iter()
+            .flat_map(|settings| check_allocation_settings(workload, settings)),
+    );
     found.extend(check_voting_exclusions(workload, view));
     found
 }
 
 fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
-    let health = view.health.value().filter(|health| health.status != "green")?;
-    let severity = if health.status == "red" { Severity::Critical } else { Severity::Warning };
-    let all = health.active_shards.saturating_add(health.unassigned_shards).saturating_add(health.initializing_shards);
+    let health = view
+        .health
+        .value()
+        .filter(|health| health.status != "green")?;
+    let severity = if health.status == "red" {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    let all = health
+        .active_shards
+        .saturating_add(health.unassigned_shards)
+        .saturating_add(health.initializing_shards);
     let all = count(all, "shard");
-    let lost = view.shards.value().map(super::shards::Shards::describe_unavailable).unwrap_or_default();
-    let message = format!("cluster health of {} is {}", workload.database_display(), one_line(&health.status));
-    let evidence =
-        format!("{} of {all} unassigned, {} initializing{lost}", health.unassigned_shards, health.initializing_shards);
+    let lost = view
+        .shards
+        .value()
+        .map(super::shards::Shards::describe_unavailable)
+        .unwrap_or_default();
+    let message = format!(
+        "cluster health of {} is {}",
+        workload.database_display(),
+        one_line(&health.status)
+    );
+    let evidence = format!(
+        "{} of {all} unassigned, {} initializing{lost}",
+        health.unassigned_shards, health.initializing_shards
+    );
     let why = match severity {
         Severity::Critical => "data in shards without an active copy cannot be read or written",
         Severity::Warning | Severity::Note => {
@@ -50,9 +83,14 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
         }
     };
     Some(
-        Finding::sentence(severity, Code::ShardsUnassigned, workload.database_subject(), message)
-            .evidence(evidence)
-            .why(why),
+        Finding::sentence(
+            severity,
+            Code::ShardsUnassigned,
+            workload.database_subject(),
+            message,
+        )
+        .evidence(evidence)
+        .why(why),
     )
 }
 
@@ -60,24 +98,40 @@ fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Findin
     let several = view.nodes.value().is_some_and(|rows| rows.len() > 1);
     let single = view.shards.value()?.unreplicated_indices();
     (several && !single.is_empty()).then(|| {
-        let (noun, has) = if single.len() == 1 { ("index", "has") } else { ("indices", "have") };
+        let (noun, has) = if single.len() == 1 {
+            ("index", "has")
+        } else {
+            ("indices", "have")
+        };
         let message = format!(
             "{noun} {} of {} {has} no replica shards (number_of_replicas 0)",
             few(&single),
             workload.database_display()
         );
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
-        Finding::sentence(Severity::Warning, Code::SingleCopy, workload.database_subject(), message).why(why)
+        Finding::sentence(
+            Severity::Warning,
+            Code::SingleCopy,
+            workload.database_subject(),
+            message,
+        )
+        .why(why)
     })
 }
 
 /// Settings that exclude nodes from shard allocation, or restrict allocation as a whole.
 fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Finding> {
-    let kinds = [("transient", &settings.transient), ("persistent", &settings.persistent)];
+    let kinds = [
+        ("transient", &settings.transient),
+        ("persistent", &settings.persistent),
+    ];
     let mut found = Vec::new();
     for (kind, values) in kinds {
         for (key, value) in values {
-            let Some(value) = value.as_str().filter(|value| !value.is_empty() && *value != NONE_EXCLUDED) else {
+            let Some(value) = value
+                .as_str()
+                .filter(|value| !value.is_empty() && *value != NONE_EXCLUDED)
+            else {
                 continue;
             };
             let restriction = if key.starts_with(EXCLUDE) {
@@ -88,9 +142,16 @@ fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Fi
                 continue;
             };
             let predicate = format!("{restriction} ({kind} {})", one_line(key));
-            let why = "expected during maintenance; if forgotten, nodes stay empty and missing copies are not rebuilt";
+            let why = "expected during maintenance; if forgotten, nodes stay empty and missing \
+                       copies are not rebuilt";
             found.push(
-                Finding::new(Severity::Warning, Code::ExclusionLeft, workload.database_subject(), predicate).why(why),
+                Finding::new(
+                    Severity::Warning,
+                    Code::ExclusionLeft,
+                    workload.database_subject(),
+                    predicate,
+                )
+                .why(why),
             );
         }
     }
@@ -98,12 +159,27 @@ fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Fi
 }
 
 fn check_voting_exclusions(workload: &Workload, view: &ClusterView) -> Option<Finding> {
-    let Known::Value(coordination) = &view.coordination else { return None };
-    let names: Vec<&str> =
-        coordination.voting_config_exclusions.iter().map(|exclusion| exclusion.node_name.as_str()).collect();
+    let Known::Value(coordination) = &view.coordination else {
+        return None;
+    };
+    let names: Vec<&str> = coordination
+        .voting_config_exclusions
+        .iter()
+        .map(|exclusion| exclusion.node_name.as_str())
+        .collect();
     (!names.is_empty()).then(|| {
-        let predicate = format!("excludes {} from voting (voting_config_exclusions)", few(&names));
-        let why = "expected while a node is being removed; if forgotten, the cluster loses its quorum earlier";
-        Finding::new(Severity::Warning, Code::ExclusionLeft, workload.database_subject(), predicate).why(why)
+        let predicate = format!(
+            "excludes {} from voting (voting_config_exclusions)",
+            few(&names)
+        );
+        let why = "expected while a node is being removed; if forgotten, the cluster loses its \
+                   quorum earlier";
+        Finding::new(
+            Severity::Warning,
+            Code::ExclusionLeft,
+            workload.database_subject(),
+            predicate,
+        )
+        .why(why)
     })
 }

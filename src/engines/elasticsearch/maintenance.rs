@@ -1,8 +1,9 @@
 //! Limits shard allocation to primaries while a node is down for a short time.
 //!
-//! One minute after a node stops (`index.unassigned.node_left.delayed_timeout`), the cluster starts to copy its shards to other
-//! nodes. That timeout is a setting of each index, and some indices may not be changed; `cluster.routing.allocation.enable` is one
-//! setting of the cluster that one request changes and one restores. `status` reports it when it was forgotten. A node flushes its
+//! One minute after a node stops (`index.unassigned.node_left.delayed_timeout`), the cluster starts
+//! to copy its shards to other nodes. That timeout is a setting of each index, and some indices may
+//! not be changed; `cluster.routing.allocation.enable` is one setting of the cluster that one
+//! request changes and one restores. `status` reports it when it was forgotten. A node flushes its
 //! shards by itself when it stops.
 
 use serde::{Deserialize, Serialize};
@@ -22,7 +23,10 @@ use crate::plan::{AppliedWhen, Step, Undo, When};
 const ALLOCATION_DURING_RESTART: &str = "primaries";
 
 /// Returns the steps and checks around the time for which a node is down.
-pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
+pub(super) fn prepare_maintenance(
+    answers: &ProbeAnswers<'_>,
+    request: &RemovalRequest<'_>,
+) -> Maintenance {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let view = ClusterView::of(&probed_pods);
     let own = probed_pods.named(request.name.as_str());
@@ -35,30 +39,64 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
         Known::Value(settings) => settings,
         Known::Unknown(why) => {
             let objections = vec![unknown(format!("cluster settings are unknown ({why})"))];
-            return Maintenance { objections, ..Maintenance::default() };
+            return Maintenance {
+                objections,
+                ..Maintenance::default()
+            };
         }
     };
-    let objections =
-        check_allocation_enabled(settings).or_else(|| check_transient_override(settings)).into_iter().collect();
+    let objections = check_allocation_enabled(settings)
+        .or_else(|| check_transient_override(settings))
+        .into_iter()
+        .collect();
     let pod = request.name.as_str();
     let before = allocation(settings);
     let description = format!("disable allocation of replicas while {pod} is down");
-    let disable = via.command(description, SET_ALLOCATION.with(&[ALLOCATION_DURING_RESTART]));
-    let enable = via.command("enable allocation of replicas again", SET_ALLOCATION.with(&[before]));
+    let disable = via.command(
+        description,
+        SET_ALLOCATION.with(&[ALLOCATION_DURING_RESTART]),
+    );
+    let enable = via.command(
+        "enable allocation of replicas again",
+        SET_ALLOCATION.with(&[before]),
+    );
     let is_set = |value: &str, state| {
-        MaintenanceCheck::Allocation { enable: value.to_owned() }.of(pod, format!("allocation of replicas is {state}"))
+        MaintenanceCheck::Allocation {
+            enable: value.to_owned(),
+        }
+        .of(pod, format!("allocation of replicas is {state}"))
     };
     let is_enabled = is_set(before, "enabled");
-    let restored = vec![is_enabled.clone(), MaintenanceCheck::Green.of(pod, "cluster health is green")];
-    let undo = Undo::by(enable.clone(), AppliedWhen::Observed(is_enabled.clone()), restored.clone());
-    let restrict = Step::observed(disable, is_set(ALLOCATION_DURING_RESTART, "disabled"), undo, DRAIN_TIMEOUT);
-    let undo = Undo::NotNeeded { why: "it is only needed while the node is down".to_owned() };
+    let restored = vec![
+        is_enabled.clone(),
+        MaintenanceCheck::Green.of(pod, "cluster health is green"),
+    ];
+    let undo = Undo::by(
+        enable.clone(),
+        AppliedWhen::Observed(is_enabled.clone()),
+        restored.clone(),
+    );
+    let restrict = Step::observed(
+        disable,
+        is_set(ALLOCATION_DURING_RESTART, "disabled"),
+        undo,
+        DRAIN_TIMEOUT,
+    );
+    let undo = Undo::NotNeeded {
+        why: "it is only needed while the node is down".to_owned(),
+    };
     let restore = Step::observed(enable, is_enabled, undo, DRAIN_TIMEOUT);
     Maintenance {
         objections,
         before: vec![restrict],
-        rejoined_when: vec![MaintenanceCheck::Rejoined.of(pod, format!("{pod} has rejoined the cluster"))],
-        after: vec![Step { when: When::UnlessApplied, ensures: restored, ..restore }],
+        rejoined_when: vec![
+            MaintenanceCheck::Rejoined.of(pod, format!("{pod} has rejoined the cluster")),
+        ],
+        after: vec![Step {
+            when: When::UnlessApplied,
+            ensures: restored,
+            ..restore
+        }],
     }
 }
 
@@ -67,13 +105,20 @@ fn check_transient_override(settings: &Settings) -> Option<Objection> {
     settings.transient.contains_key(ENABLE).then(|| {
         let measured = format!("{ENABLE} is set as a transient setting");
         let rule = "a transient setting overrides the one that is set while the node is down";
-        Rule::Allocation.permanent(measured).limit(rule).hint("remove the transient setting first")
+        Rule::Allocation
+            .permanent(measured)
+            .limit(rule)
+            .hint("remove the transient setting first")
     })
 }
 
 /// The persistent value of [`ENABLE`]; empty if it is not set.
 fn allocation(settings: &Settings) -> &str {
-    settings.persistent.get(ENABLE).and_then(Value::as_str).unwrap_or_default()
+    settings
+        .persistent
+        .get(ENABLE)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// The checks around a downtime.
@@ -93,28 +138,36 @@ impl Condition for MaintenanceCheck {
             Self::Allocation { enable } => judge_reported(&view.settings, |settings| {
                 let found = allocation(settings);
                 holds_if(found == enable, || {
-                    format!("{ENABLE} is {}", if found.is_empty() { "not set" } else { found })
+                    format!(
+                        "{ENABLE} is {}",
+                        if found.is_empty() { "not set" } else { found }
+                    )
                 })
             }),
             Self::Green => judge_reported(&view.health, |health| {
-                holds_if(health.status == "green", || format!("cluster health is {}", health.status))
+                holds_if(health.status == "green", || {
+                    format!("cluster health is {}", health.status)
+                })
             }),
             Self::Rejoined => has_rejoined(pod, &probed_pods, &view),
         }
     }
 }
 
-/// Checks that a node is in the cluster, both by its own response and by the node list. A terminating pod does not count.
+/// Checks that a node is in the cluster, both by its own response and by the node list. A
+/// terminating pod does not count.
 fn has_rejoined(name: &str, probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Verdict {
-    let Some(own) =
-        probed_pods.iter().find(|probed| probed.pod.meta.name == name && probed.pod.meta.deleting.is_none())
+    let Some(own) = probed_pods
+        .iter()
+        .find(|probed| probed.pod.meta.name == name && probed.pod.meta.deleting.is_none())
     else {
         return Verdict::not_yet(format!("{name} is missing or terminating"));
     };
     match &own.server {
         Err(why) => Verdict::unknown(format!("{name} does not respond yet ({why})")),
-        Ok(node) => holds_if(node.master().is_some() && view.row(own.node_name()).is_some(), || {
-            format!("{name} has not joined the cluster yet")
-        }),
+        Ok(node) => holds_if(
+            node.master().is_some() && view.row(own.node_name()).is_some(),
+            || format!("{name} has not joined the cluster yet"),
+        ),
     }
 }

@@ -1,8 +1,9 @@
 //! Elasticsearch and OpenSearch. Their APIs are nearly the same; `GET /` returns which one it is.
 //!
-//! `probe.sh` queries the local node of every pod with `curl`: its local state and, when it has an elected master, the state
-//! of the cluster. All nodes are queried because an isolated node reports another state. The recordings in
-//! `tests/data/elasticsearch` are from OpenSearch 2.19.1; Elasticsearch itself has not been tested.
+//! `probe.sh` queries the local node of every pod with `curl`: its local state and, when it has an
+//! elected master, the state of the cluster. All nodes are queried because an isolated node reports
+//! another state. The recordings in `tests/data/elasticsearch` are from OpenSearch 2.19.1;
+//! Elasticsearch itself has not been tested.
 
 mod findings;
 mod maintenance;
@@ -64,10 +65,18 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| vec![node::probe(container)],
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
-    conditions: &[judge::<WithId<removal::NodeState>>, judge::<maintenance::MaintenanceCheck>],
-    restart: Restart { maintenance: maintenance::prepare_maintenance, ..Restart::PLAIN },
+    conditions: &[
+        judge::<WithId<removal::NodeState>>,
+        judge::<maintenance::MaintenanceCheck>,
+    ],
+    restart: Restart {
+        maintenance: maintenance::prepare_maintenance,
+        ..Restart::PLAIN
+    },
     resync: Resync::Planned(|_, _| {
-        crate::engine::Rebuild::by_template("starts a new cluster if only it is in the initial master nodes")
+        crate::engine::Rebuild::by_template(
+            "starts a new cluster if only it is in the initial master nodes",
+        )
     }),
     role_probes: &[node::ID],
     operations: operations::OPERATIONS,

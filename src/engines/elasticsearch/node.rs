@@ -13,14 +13,22 @@ use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
 pub(super) const ID: &str = "elasticsearch";
 
 /// Queries the local node over HTTP.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("probe.sh")
+);
 
 /// Last line of a complete response.
 const END: &str = "end";
 
 /// Creates the probe.
 pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[]),
+    }
 }
 
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.
@@ -87,7 +95,8 @@ struct Metadata {
 pub(super) struct Coordination {
     /// IDs of the current voting nodes.
     pub(super) last_committed_config: Vec<String>,
-    /// IDs of the voting nodes of the next configuration. Until it is committed, a majority of both is needed.
+    /// IDs of the voting nodes of the next configuration. Until it is committed, a majority of both
+    /// is needed.
     pub(super) last_accepted_config: Vec<String>,
     /// Nodes that are excluded from voting.
     #[serde(default)]
@@ -171,7 +180,8 @@ pub(super) struct Disk {
 /// Parses a number that the API returns as a string.
 fn number<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
     let text = Option::<String>::deserialize(deserializer)?;
-    text.map(|text| text.parse().map_err(serde::de::Error::custom)).transpose()
+    text.map(|text| text.parse().map_err(serde::de::Error::custom))
+        .transpose()
 }
 
 /// Error document of the API.
@@ -187,10 +197,17 @@ impl NodeResponse {
         let text = answer::stdout_of(outputs, pod, ID)?;
         let mut lines: Vec<&str> = text.lines().collect();
         if lines.pop() != Some(END) {
-            let why = if text.is_empty() { "empty output" } else { "incomplete output" };
+            let why = if text.is_empty() {
+                "empty output"
+            } else {
+                "incomplete output"
+            };
             return Err(why.to_owned());
         }
-        let sections: BTreeMap<&str, &str> = lines.iter().filter_map(|line| line.split_once(' ')).collect();
+        let sections: BTreeMap<&str, &str> = lines
+            .iter()
+            .filter_map(|line| line.split_once(' '))
+            .collect();
         let part = |key: &str| sections.get(key).copied();
         Ok(Self {
             root: document(part("root"))?,
@@ -215,27 +232,51 @@ impl NodeResponse {
     }
 
     pub(super) fn coordination(&self) -> Option<&Coordination> {
-        self.state.value()?.metadata.as_ref()?.cluster_coordination.as_ref()
+        self.state
+            .value()?
+            .metadata
+            .as_ref()?
+            .cluster_coordination
+            .as_ref()
     }
 
-    /// The indices whose number of replicas follows the number of nodes (`0-all`), each with its minimum number of copies.
+    /// The indices whose number of replicas follows the number of nodes (`0-all`), each with its
+    /// minimum number of copies.
     pub(super) fn auto_expanded_indices(&self) -> BTreeMap<String, usize> {
         let min_copies = |index: &serde_json::Value| {
-            let (min, _) = index.pointer("/settings/index/auto_expand_replicas")?.as_str()?.split_once('-')?;
+            let (min, _) = index
+                .pointer("/settings/index/auto_expand_replicas")?
+                .as_str()?
+                .split_once('-')?;
             min.parse::<usize>().ok()?.checked_add(1)
         };
-        let indices =
-            self.state.value().and_then(|state| state.metadata.as_ref()).into_iter().flat_map(|all| &all.indices);
-        indices.filter_map(|(name, index)| Some((name.clone(), min_copies(index)?))).collect()
+        let indices = self
+            .state
+            .value()
+            .and_then(|state| state.metadata.as_ref())
+            .into_iter()
+            .flat_map(|all| &all.indices);
+        indices
+            .filter_map(|(name, index)| Some((name.clone(), min_copies(index)?)))
+            .collect()
     }
 
     /// Number of open HTTP connections, without the one of the probe.
     pub(super) fn connections(&self) -> Known<u32> {
-        let open = |stats: &Stats| stats.nodes.values().next()?.http.as_ref().map(|http| http.current_open);
+        let open = |stats: &Stats| {
+            stats
+                .nodes
+                .values()
+                .next()?
+                .http
+                .as_ref()
+                .map(|http| http.current_open)
+        };
         match &self.stats {
-            Known::Value(stats) => {
-                Known::or_unknown(open(stats).map(|open| open.saturating_sub(1)), "no connections reported")
-            }
+            Known::Value(stats) => Known::or_unknown(
+                open(stats).map(|open| open.saturating_sub(1)),
+                "no connections reported",
+            ),
             Known::Unknown(why) => Known::unknown(why),
         }
     }
@@ -254,7 +295,11 @@ fn known<T: DeserializeOwned>(text: Option<&str>) -> Known<T> {
 pub(super) fn document<T: DeserializeOwned>(text: Option<&str>) -> Result<T, String> {
     let text = text.ok_or("no response")?;
     if let Ok(ErrorResponse { status, error }) = serde_json::from_str(text) {
-        let kind = error.get("type").and_then(serde_json::Value::as_str).or(error.as_str()).unwrap_or("no error type");
+        let kind = error
+            .get("type")
+            .and_then(serde_json::Value::as_str)
+            .or(error.as_str())
+            .unwrap_or("no error type");
         return Err(one_line(&format!("HTTP {status}: {kind}")));
     }
     serde_json::from_str(text).map_err(|error| one_line(&format!("unexpected output: {error}")))

@@ -8,7 +8,11 @@ use crate::engine::operation::operations;
 use crate::engine::script::change_argv;
 
 /// Sends a request: method, path and body.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("change.sh")
+);
 
 operations! {
     SET_EXCLUSIONS = "elasticsearch.set-exclusions" (Optional(&Text)) => |args| set(EXCLUDE, args[0]);

@@ -1,4 +1,5 @@
-//! Removes a node: moves its shards to other nodes and excludes it from voting first; clears both exclusions afterwards.
+//! Removes a node: moves its shards to other nodes and excludes it from voting first; clears both
+//! exclusions afterwards.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,8 +36,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal::refused(vec![unknown("pod not found".to_owned())]);
     };
     let mut objections = current_objections(probed, &probed_pods, &view);
-    let removed: Vec<&str> =
-        probed_pods.iter().filter(|one| !request.remains(one.pod)).map(ProbedPod::node_name).collect();
+    let removed: Vec<&str> = probed_pods
+        .iter()
+        .filter(|one| !request.remains(one.pod))
+        .map(ProbedPod::node_name)
+        .collect();
     objections.extend(too_few_nodes(&removed, &view));
     objections.extend(check_all_available(&view));
     objections.extend(check_settings(probed.node_name(), &view));
@@ -45,18 +49,34 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let has_no_pod = |node: &ListedNode| probed_pods.iter().all(|one| one.node_name() != node.name);
     if probed.server.is_err()
         && view.row(probed.node_name()).is_none()
-        && view.nodes.value().is_some_and(|nodes| nodes.iter().any(has_no_pod))
+        && view
+            .nodes
+            .value()
+            .is_some_and(|nodes| nodes.iter().any(has_no_pod))
     {
-        objections.push(unknown(format!("{} does not respond, and may be one of the listed nodes", request.name)));
+        objections.push(unknown(format!(
+            "{} does not respond, and may be one of the listed nodes",
+            request.name
+        )));
     }
-    let Some(admin) = request.admin(probed.node_name()) else { return Removal::refused(objections) };
-    let others = view.settings.value().map(|settings| other_excluded_nodes(settings, &admin.id)).unwrap_or_default();
+    let Some(admin) = request.admin(probed.node_name()) else {
+        return Removal::refused(objections);
+    };
+    let others = view
+        .settings
+        .value()
+        .map(|settings| other_excluded_nodes(settings, &admin.id))
+        .unwrap_or_default();
     let (exclude, include) = allocation_steps(&admin, &others);
-    let is_master_eligible = view.row(&admin.id).is_some_and(|row| row.roles.contains('m'));
+    let is_master_eligible = view
+        .row(&admin.id)
+        .is_some_and(|row| row.roles.contains('m'));
     let (exclude_vote, include_vote) = is_master_eligible.then(|| voting_steps(&admin)).unzip();
     Removal {
         objections,
-        before: std::iter::once(request.when_safe(exclude)).chain(exclude_vote).collect(),
+        before: std::iter::once(request.when_safe(exclude))
+            .chain(exclude_vote)
+            .collect(),
         still_empty: Some(is_empty(&admin)),
         removed_when: vec![check(&admin, NodeState::Removed, "gone from the cluster")],
         after: std::iter::once(include).chain(include_vote).collect(),
@@ -65,11 +85,18 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 pub(super) fn unknown(measured: String) -> Objection {
-    Rule::NotRead.unknown(measured).limit("the cluster state must be known")
+    Rule::NotRead
+        .unknown(measured)
+        .limit("the cluster state must be known")
 }
 
-/// Adopts the objections of `status`, without the two that the removal itself resolves: only copies and votes.
-fn current_objections(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Vec<Objection> {
+/// Adopts the objections of `status`, without the two that the removal itself resolves: only copies
+/// and votes.
+fn current_objections(
+    probed: &ProbedPod<'_>,
+    probed_pods: &ProbedPods<'_>,
+    view: &ClusterView,
+) -> Vec<Objection> {
     let blockers = objections::collect(probed, probed_pods, view).into_iter();
     let applies = |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum);
     blockers
@@ -89,45 +116,76 @@ fn current_objections(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, view
 fn check_all_available(view: &ClusterView) -> Option<Objection> {
     let lost = view.shards.value()?.unavailable();
     (!lost.is_empty()).then(|| {
-        let (measured, rule) = (format!("no active copy of {}", few(&lost)), "the node may have the only copy");
+        let (measured, rule) = (
+            format!("no active copy of {}", few(&lost)),
+            "the node may have the only copy",
+        );
         Rule::CopyKept.transient(measured).limit(rule)
     })
 }
 
-/// Each copy of a shard needs its own data node: with fewer nodes than copies, a node never becomes empty.
+/// Each copy of a shard needs its own data node: with fewer nodes than copies, a node never becomes
+/// empty.
 fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
     let (shards, rows) = match (&view.shards, &view.nodes) {
         (Known::Value(shards), Known::Value(rows)) => (shards, rows),
         (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
-            return vec![unknown(format!("the location of the shards is unknown ({why})"))];
+            return vec![unknown(format!(
+                "the location of the shards is unknown ({why})"
+            ))];
         }
     };
     let remains = |row: &&ListedNode| !removed.contains(&row.name.as_str());
-    let left = rows.iter().filter(remains).filter(|row| holds_data(row)).count();
+    let left = rows
+        .iter()
+        .filter(remains)
+        .filter(|row| holds_data(row))
+        .count();
     let mut over_replicated = shards.indices_with_more_copies_than(left);
     // An index with auto_expand_replicas drops a replica as soon as a node is excluded.
-    over_replicated.retain(|index, _| view.auto_expanded.get(*index).is_none_or(|min_copies| *min_copies > left));
-    let masters = rows.iter().filter(remains).filter(|row| row.roles.contains('m')).count();
+    over_replicated.retain(|index, _| {
+        view.auto_expanded
+            .get(*index)
+            .is_none_or(|min_copies| *min_copies > left)
+    });
+    let masters = rows
+        .iter()
+        .filter(remains)
+        .filter(|row| row.roles.contains('m'))
+        .count();
     let mut found: Vec<Objection> = over_replicated
         .iter()
         .map(|(index, copies)| {
             Rule::CopyKept
                 .permanent(format!("{} would remain", count(left, "data node")))
-                .limit(format!("index {index} needs {copies} data nodes, one for each copy of a shard"))
+                .limit(format!(
+                    "index {index} needs {copies} data nodes, one for each copy of a shard"
+                ))
                 .hint(format!("lower index.number_of_replicas of {index} first"))
         })
         .collect();
     // A voting-only node (`v`) cannot be elected.
-    if !rows.iter().filter(remains).any(|row| row.roles.contains('m') && !row.roles.contains('v')) {
+    if !rows
+        .iter()
+        .filter(remains)
+        .any(|row| row.roles.contains('m') && !row.roles.contains('v'))
+    {
         let rule = "at least one master-eligible node must remain";
-        found.push(Rule::PrimaryKept.permanent("no master-eligible node would remain").limit(rule));
+        found.push(
+            Rule::PrimaryKept
+                .permanent("no master-eligible node would remain")
+                .limit(rule),
+        );
     }
-    let removes_master = rows.iter().any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
+    let removes_master = rows
+        .iter()
+        .any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
     found.extend(quorum_at_risk(masters, "master-eligible node").filter(|_| removes_master));
     found
 }
 
-/// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while they move.
+/// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while
+/// they move.
 pub(super) fn holds_data(row: &ListedNode) -> bool {
     row.roles.contains(['d', 'h', 'w', 'c', 's', 'f'])
 }
@@ -135,18 +193,28 @@ pub(super) fn holds_data(row: &ListedNode) -> bool {
 fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
     let settings = match &view.settings {
         Known::Value(settings) => settings,
-        Known::Unknown(why) => return vec![unknown(format!("cluster settings are unknown ({why})"))],
+        Known::Unknown(why) => {
+            return vec![unknown(format!("cluster settings are unknown ({why})"))];
+        }
     };
     let mut found = Vec::new();
     found.extend(check_allocation_enabled(settings));
     if settings.transient.contains_key(EXCLUDE) {
         let measured = format!("{EXCLUDE} is set as a transient setting");
         let rule = "a transient setting overrides the exclusion that a removal sets";
-        found.push(Rule::Allocation.permanent(measured).limit(rule).hint("remove the transient setting first"));
+        found.push(
+            Rule::Allocation
+                .permanent(measured)
+                .limit(rule)
+                .hint("remove the transient setting first"),
+        );
     }
     let others = other_excluded_nodes(settings, node).len();
     if others > 0 {
-        let measured = format!("{} already excluded from shard allocation", count(others, "other node"));
+        let measured = format!(
+            "{} already excluded from shard allocation",
+            count(others, "other node")
+        );
         found.push(
             Rule::Allocation
                 .permanent(measured)
@@ -161,20 +229,36 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
 pub(super) fn check_allocation_enabled(settings: &Settings) -> Option<Objection> {
     let value = setting(settings, ENABLE).filter(|value| *value != "all")?;
     let measured = format!("{ENABLE} is {value}");
-    Some(Rule::Allocation.permanent(measured).limit("shard allocation must be enabled").hint("set it to all first"))
+    Some(
+        Rule::Allocation
+            .permanent(measured)
+            .limit("shard allocation must be enabled")
+            .hint("set it to all first"),
+    )
 }
 
 pub(super) fn setting<'s>(settings: &'s Settings, key: &str) -> Option<&'s str> {
-    settings.transient.get(key).or_else(|| settings.persistent.get(key)).and_then(serde_json::Value::as_str)
+    settings
+        .transient
+        .get(key)
+        .or_else(|| settings.persistent.get(key))
+        .and_then(serde_json::Value::as_str)
 }
 
 fn excluded(settings: &Settings) -> &str {
-    settings.persistent.get(EXCLUDE).and_then(serde_json::Value::as_str).unwrap_or_default()
+    settings
+        .persistent
+        .get(EXCLUDE)
+        .and_then(serde_json::Value::as_str)
+        .unwrap_or_default()
 }
 
 /// Names of the other nodes that are excluded from shard allocation.
 fn other_excluded_nodes<'s>(settings: &'s Settings, node: &str) -> Vec<&'s str> {
-    excluded(settings).split(',').filter(|name| !name.is_empty() && *name != node).collect()
+    excluded(settings)
+        .split(',')
+        .filter(|name| !name.is_empty() && *name != node)
+        .collect()
 }
 
 /// Like [`ClusterAdmin::check`], with the name of the node, which may differ from that of its pod.
@@ -187,38 +271,72 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
 }
 
 fn only_for_removal() -> Undo {
-    Undo::NotNeeded { why: "it is only needed for the removal".to_owned() }
+    Undo::NotNeeded {
+        why: "it is only needed for the removal".to_owned(),
+    }
 }
 
-/// Excludes the node from shard allocation, so that its shards move to other nodes, and clears that once it is removed. The `others`
-/// stay excluded.
+/// Excludes the node from shard allocation, so that its shards move to other nodes, and clears that
+/// once it is removed. The `others` stay excluded.
 fn allocation_steps(admin: &ClusterAdmin<'_>, others: &[&str]) -> (Step, Step) {
     let node = admin.id.as_str();
-    let set = |description, names: &[&str]| admin.via.command(description, SET_EXCLUSIONS.with(&[&names.join(",")]));
-    let exclude = set(format!("exclude {node} from shard allocation (exclude._name)"), &[others, &[node]].concat());
+    let set = |description, names: &[&str]| {
+        admin
+            .via
+            .command(description, SET_EXCLUSIONS.with(&[&names.join(",")]))
+    };
+    let exclude = set(
+        format!("exclude {node} from shard allocation (exclude._name)"),
+        &[others, &[node]].concat(),
+    );
     let clear = set(format!("clear the allocation exclusion of {node}"), others);
-    let is_excluded = check(admin, NodeState::Excluded, "is excluded from shard allocation");
-    let is_included = check(admin, NodeState::Included, "is no longer excluded from shard allocation");
+    let is_excluded = check(
+        admin,
+        NodeState::Excluded,
+        "is excluded from shard allocation",
+    );
+    let is_included = check(
+        admin,
+        NodeState::Included,
+        "is no longer excluded from shard allocation",
+    );
     let undo = observed_undo(clear.clone(), is_included.clone());
     let mut exclude = Step::observed(exclude, is_excluded, undo, DRAIN_TIMEOUT);
     exclude.ensures.push(is_empty(admin));
-    (exclude, Step::observed(clear, is_included, only_for_removal(), SETTING_TIMEOUT))
+    (
+        exclude,
+        Step::observed(clear, is_included, only_for_removal(), SETTING_TIMEOUT),
+    )
 }
 
-/// Excludes the node from voting, and clears that once it is removed: until then, the cluster has fewer voting nodes.
+/// Excludes the node from voting, and clears that once it is removed: until then, the cluster has
+/// fewer voting nodes.
 fn voting_steps(admin: &ClusterAdmin<'_>) -> (Step, Step) {
     let node = admin.id.as_str();
     let description = format!("exclude {node} from voting (voting_config_exclusions)");
-    let exclude = admin.via.command(description, EXCLUDE_FROM_VOTING.with(&[node]));
-    let clear = admin.via.command(format!("clear the voting exclusion of {node}"), CLEAR_VOTING_EXCLUSIONS.with(&[]));
+    let exclude = admin
+        .via
+        .command(description, EXCLUDE_FROM_VOTING.with(&[node]));
+    let clear = admin.via.command(
+        format!("clear the voting exclusion of {node}"),
+        CLEAR_VOTING_EXCLUSIONS.with(&[]),
+    );
     let is_excluded = check(admin, NodeState::VotingExcluded, "is excluded from voting");
-    let is_included = check(admin, NodeState::VotingIncluded, "is no longer excluded from voting");
+    let is_included = check(
+        admin,
+        NodeState::VotingIncluded,
+        "is no longer excluded from voting",
+    );
     let undo = observed_undo(clear.clone(), is_included.clone());
     let mut clear = Step::observed(clear, is_included, only_for_removal(), SETTING_TIMEOUT);
-    clear
-        .ensures
-        .push(MaintenanceCheck::Green.of(admin.name, format!("{node} is removed and cluster health is green")));
-    (Step::observed(exclude, is_excluded, undo, SETTING_TIMEOUT), clear)
+    clear.ensures.push(MaintenanceCheck::Green.of(
+        admin.name,
+        format!("{node} is removed and cluster health is green"),
+    ));
+    (
+        Step::observed(exclude, is_excluded, undo, SETTING_TIMEOUT),
+        clear,
+    )
 }
 
 /// The checks of a removal. The ID is the name of the node.
@@ -236,25 +354,40 @@ pub(super) enum NodeState {
 impl Condition for WithId<NodeState> {
     fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let view = ClusterView::of(&read_pods(answers.pods, answers.outputs));
-        let Self { id: name, condition } = self;
+        let Self {
+            id: name,
+            condition,
+        } = self;
         match condition {
-            NodeState::Excluded | NodeState::Included => judge_reported(&view.settings, |settings| {
-                let is_excluded = excluded(settings).split(',').any(|one| one == name);
-                holds_if(is_excluded == (*condition == NodeState::Excluded), || {
-                    format!("the allocation exclusion of {name} has not changed yet")
+            NodeState::Excluded | NodeState::Included => {
+                judge_reported(&view.settings, |settings| {
+                    let is_excluded = excluded(settings).split(',').any(|one| one == name);
+                    holds_if(is_excluded == (*condition == NodeState::Excluded), || {
+                        format!("the allocation exclusion of {name} has not changed yet")
+                    })
                 })
-            }),
+            }
             NodeState::VotingExcluded | NodeState::VotingIncluded => {
                 judge_reported(&view.coordination, |coordination| {
-                    let exclusion = coordination.voting_config_exclusions.iter().find(|one| one.node_name == *name);
-                    let changed = holds_if(exclusion.is_some() == (*condition == NodeState::VotingExcluded), || {
-                        format!("the voting exclusion of {name} has not changed yet")
-                    });
-                    // The exclusion is listed at once. The node keeps its vote until the other nodes can replace it.
-                    let mut voters =
-                        coordination.last_committed_config.iter().chain(&coordination.last_accepted_config);
-                    let has_vote = exclusion.is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
-                    changed.and(holds_if(!has_vote, || format!("{name} is still in the voting configuration")))
+                    let exclusion = coordination
+                        .voting_config_exclusions
+                        .iter()
+                        .find(|one| one.node_name == *name);
+                    let changed = holds_if(
+                        exclusion.is_some() == (*condition == NodeState::VotingExcluded),
+                        || format!("the voting exclusion of {name} has not changed yet"),
+                    );
+                    // The exclusion is listed at once. The node keeps its vote until the other
+                    // nodes can replace it.
+                    let mut voters = coordination
+                        .last_committed_config
+                        .iter()
+                        .chain(&coordination.last_accepted_config);
+                    let has_vote = exclusion
+                        .is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
+                    changed.and(holds_if(!has_vote, || {
+                        format!("{name} is still in the voting configuration")
+                    }))
                 })
             }
             NodeState::Empty => judge_reported(&view.shards, |shards| {
@@ -263,7 +396,9 @@ impl Condition for WithId<NodeState> {
                 })
             }),
             NodeState::Removed => judge_reported(&view.nodes, |rows| {
-                holds_if(rows.iter().all(|row| row.name != *name), || format!("the cluster still lists {name}"))
+                holds_if(rows.iter().all(|row| row.name != *name), || {
+                    format!("the cluster still lists {name}")
+                })
             }),
         }
     }
@@ -273,11 +408,21 @@ fn has_no_shards(name: &str, left: usize, moving: u64) -> Verdict {
     if left == 0 && moving == 0 {
         return Verdict::Holds;
     }
-    let why = format!("{} still on {name}, {moving} relocating", count(left, "shard"));
-    Verdict::measured(why, u64::try_from(left).ok().map(|left| Measure { remaining: left, total: None }))
+    let why = format!(
+        "{} still on {name}, {moving} relocating",
+        count(left, "shard")
+    );
+    Verdict::measured(
+        why,
+        u64::try_from(left).ok().map(|left| Measure {
+            remaining: left,
+            total: None,
+        }),
+    )
 }
 
 /// Judges a part of the cluster's state, if it is known.
 pub(super) fn judge_reported<T>(part: &Known<T>, judge: impl FnOnce(&T) -> Verdict) -> Verdict {
-    part.value().map_or_else(|| Verdict::unknown("the cluster does not report it"), judge)
+    part.value()
+        .map_or_else(|| Verdict::unknown("the cluster does not report it"), judge)
 }

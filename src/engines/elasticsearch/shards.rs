@@ -14,7 +14,8 @@ struct ShardCopy {
     index: String,
     shard: String,
     state: String,
-    /// Name of the node; `FROM -> ADDRESS ID TO` while the copy relocates, none while it is unassigned.
+    /// Name of the node; `FROM -> ADDRESS ID TO` while the copy relocates, none while it is
+    /// unassigned.
     node: Option<String>,
 }
 
@@ -38,26 +39,38 @@ pub(super) struct Shards {
 
 impl Shards {
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        Ok(Self { copies: node::document(Some(text))? })
+        Ok(Self {
+            copies: node::document(Some(text))?,
+        })
     }
 
     /// Describes the shards of a node: "4 shards, 2 relocating".
     pub(super) fn share(&self, node: &str) -> String {
         let on_node = || self.copies.iter().filter(|copy| copy.node() == Some(node));
         let relocating = on_node().filter(|copy| copy.state == "RELOCATING").count();
-        let relocating = if relocating == 0 { String::new() } else { format!(", {relocating} relocating") };
+        let relocating = if relocating == 0 {
+            String::new()
+        } else {
+            format!(", {relocating} relocating")
+        };
         format!("{}{relocating}", count(on_node().count(), "shard"))
     }
 
     pub(super) fn count_on(&self, node: &str) -> usize {
-        self.copies.iter().filter(|copy| copy.node() == Some(node)).count()
+        self.copies
+            .iter()
+            .filter(|copy| copy.node() == Some(node))
+            .count()
     }
 
-    /// Indices with more copies of a shard than `nodes`, and their number. Unassigned copies count: they need a node, too.
+    /// Indices with more copies of a shard than `nodes`, and their number. Unassigned copies count:
+    /// they need a node, too.
     pub(super) fn indices_with_more_copies_than(&self, nodes: usize) -> BTreeMap<&str, usize> {
         let mut copies: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for copy in &self.copies {
-            *copies.entry((copy.index.as_str(), copy.shard.as_str())).or_default() += 1;
+            *copies
+                .entry((copy.index.as_str(), copy.shard.as_str()))
+                .or_default() += 1;
         }
         let many = copies.into_iter().filter(|(_, number)| *number > nodes);
         many.map(|((index, _), number)| (index, number)).collect()
@@ -67,10 +80,17 @@ impl Shards {
     pub(super) fn parts(&self, pod_of: impl Fn(&str) -> Option<PodName>) -> Vec<Part> {
         let mut shards: BTreeMap<(&str, &str), Vec<PartCopy>> = BTreeMap::new();
         for copy in &self.copies {
-            let copies = shards.entry((copy.index.as_str(), copy.shard.as_str())).or_default();
-            copies.extend(copy.node().map(|node| PartCopy::new(pod_of(node), copy.is_active())));
+            let copies = shards
+                .entry((copy.index.as_str(), copy.shard.as_str()))
+                .or_default();
+            copies.extend(
+                copy.node()
+                    .map(|node| PartCopy::new(pod_of(node), copy.is_active())),
+            );
         }
-        let part = |((index, shard), copies)| Part::data("shard", format!("{index}[{shard}]"), Needs::Copy, copies);
+        let part = |((index, shard), copies)| {
+            Part::data("shard", format!("{index}[{shard}]"), Needs::Copy, copies)
+        };
         shards.into_iter().map(part).collect()
     }
 
@@ -78,9 +98,14 @@ impl Shards {
     pub(super) fn unreplicated_indices(&self) -> Vec<&str> {
         let mut copies: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for copy in &self.copies {
-            *copies.entry((copy.index.as_str(), copy.shard.as_str())).or_default() += 1;
+            *copies
+                .entry((copy.index.as_str(), copy.shard.as_str()))
+                .or_default() += 1;
         }
-        let single = copies.iter().filter(|(_, number)| **number == 1).map(|((index, _), _)| *index);
+        let single = copies
+            .iter()
+            .filter(|(_, number)| **number == 1)
+            .map(|((index, _), _)| *index);
         single.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
@@ -88,7 +113,9 @@ impl Shards {
     pub(super) fn unavailable(&self) -> Vec<String> {
         let mut is_active: BTreeMap<(&str, &str), bool> = BTreeMap::new();
         for copy in &self.copies {
-            *is_active.entry((copy.index.as_str(), copy.shard.as_str())).or_default() |= copy.is_active();
+            *is_active
+                .entry((copy.index.as_str(), copy.shard.as_str()))
+                .or_default() |= copy.is_active();
         }
         is_active
             .iter()
@@ -100,6 +127,10 @@ impl Shards {
     /// Returns "; no active copy of a[0]", or an empty string.
     pub(super) fn describe_unavailable(&self) -> String {
         let lost = self.unavailable();
-        if lost.is_empty() { String::new() } else { format!("; no active copy of {}", few(&lost)) }
+        if lost.is_empty() {
+            String::new()
+        } else {
+            format!("; no active copy of {}", few(&lost))
+        }
     }
 }

@@ -1,5 +1,6 @@
-//! A member on new volumes: it is added as a learner, a helper pod makes its data directory that of this learner, and it is promoted when it
-//! has caught up. A learner has no vote, so a pod that fails to start costs no quorum.
+//! A member on new volumes: it is added as a learner, a helper pod makes its data directory that of
+//! this learner, and it is promoted when it has caught up. A learner has no vote, so a pod that
+//! fails to start costs no quorum.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,8 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Definition;
 use crate::engine::removal::{holds_if, no_resync, observed_undo};
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
+    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
+    Rejoin,
 };
 use crate::model::{Objection, PodName, Rule, Verdict, Workload, is_at};
 use crate::plan::{Check, Effect, Step, Timeout, Undo, When};
@@ -37,18 +39,41 @@ impl<'a> Newcomer<'a> {
         (workload, name): (&'a Workload, &'a PodName),
         servers: &'a [MemberServer],
     ) -> Result<Self, Objection> {
-        let members = member_list(&read_pods(answers.pods, answers.outputs)).unwrap_or_default().to_vec();
-        let is_up = |server: &&MemberServer| answers.topology.serving().any(|one| one.pod == server.name());
+        let members = member_list(&read_pods(answers.pods, answers.outputs))
+            .unwrap_or_default()
+            .to_vec();
+        let is_up = |server: &&MemberServer| {
+            answers
+                .topology
+                .serving()
+                .any(|one| one.pod == server.name())
+        };
         let example = servers.iter().filter(is_up).find_map(|server| {
             let mut urls = members.iter().flat_map(|member| &member.peer_urls);
-            Some((server, urls.find(|url| is_at(&workload.meta.namespace, &server.pod.name, None, host(url)))?.clone()))
+            Some((
+                server,
+                urls.find(|url| {
+                    is_at(&workload.meta.namespace, &server.pod.name, None, host(url))
+                })?
+                .clone(),
+            ))
         });
         let (via, example) = example.ok_or_else(|| {
-            let measured =
-                format!("the peer URL of {name} is unknown: no member with a leader is listed by the name of its pod");
-            Rule::Settings.unknown(measured).limit("a member is added by its URL")
+            let measured = format!(
+                "the peer URL of {name} is unknown: no member with a leader is listed by the name \
+                 of its pod"
+            );
+            Rule::Settings
+                .unknown(measured)
+                .limit("a member is added by its URL")
         })?;
-        Ok(Self { name: name.as_str(), workload, via, members, example })
+        Ok(Self {
+            name: name.as_str(),
+            workload,
+            via,
+            members,
+            example,
+        })
     }
 
     /// The scheme and the address of the peer URL of a pod.
@@ -58,13 +83,19 @@ impl<'a> Newcomer<'a> {
     }
 
     fn listed(&self) -> Option<&ListedMember> {
-        let is_own = |url: &String| is_at(&self.workload.meta.namespace, self.name, None, host(url));
-        self.members.iter().find(|member| member.peer_urls.iter().any(is_own))
+        let is_own =
+            |url: &String| is_at(&self.workload.meta.namespace, self.name, None, host(url));
+        self.members
+            .iter()
+            .find(|member| member.peer_urls.iter().any(is_own))
     }
 
     fn poll(&self, description: String, definition: &Definition, arguments: &[&str]) -> Effect {
         let client = client::client(self.workload, &self.via.container);
-        self.via.poll(description, definition.with(&[&[client], arguments].concat()))
+        self.via.poll(
+            description,
+            definition.with(&[&[client], arguments].concat()),
+        )
     }
 
     fn check(&self, condition: &AdditionCheck, state: &str) -> Check {
@@ -73,51 +104,112 @@ impl<'a> Newcomer<'a> {
 
     fn remove(&self, old: &ListedMember) -> Step {
         let (name, id) = (self.name, &hex(old.id));
-        let removed =
-            WithId::new(id, RemovalCheck::IdRemoved).of(name, format!("member {id} is no longer in the member list"));
-        let effect = self.poll(format!("remove {name} from the cluster (member remove {id})"), &REMOVE_MEMBER, &[id]);
+        let removed = WithId::new(id, RemovalCheck::IdRemoved)
+            .of(name, format!("member {id} is no longer in the member list"));
+        let effect = self.poll(
+            format!("remove {name} from the cluster (member remove {id})"),
+            &REMOVE_MEMBER,
+            &[id],
+        );
         Step::observed(
             effect,
             removed,
-            Undo::Impossible { why: "its old volume never starts again".to_owned() },
+            Undo::Impossible {
+                why: "its old volume never starts again".to_owned(),
+            },
             TIMEOUT,
         )
     }
 
     fn add(&self) -> Step {
         let (name, (scheme, address)) = (self.name, self.url_of(self.name));
-        let remove = self.poll(format!("remove the learner {name} (member remove)"), &REMOVE_LEARNER, &[&address]);
-        let undo = observed_undo(remove, self.check(&AdditionCheck::Unlisted, "no longer in the member list"));
-        let add = self.poll(format!("add {name} as a learner (member add)"), &ADD_LEARNER, &[name, scheme, &address]);
-        Step::observed(add, self.check(&AdditionCheck::Listed, "in the member list"), undo, TIMEOUT)
+        let remove = self.poll(
+            format!("remove the learner {name} (member remove)"),
+            &REMOVE_LEARNER,
+            &[&address],
+        );
+        let undo = observed_undo(
+            remove,
+            self.check(&AdditionCheck::Unlisted, "no longer in the member list"),
+        );
+        let add = self.poll(
+            format!("add {name} as a learner (member add)"),
+            &ADD_LEARNER,
+            &[name, scheme, &address],
+        );
+        Step::observed(
+            add,
+            self.check(&AdditionCheck::Listed, "in the member list"),
+            undo,
+            TIMEOUT,
+        )
     }
 
-    /// The helper pod. etcd compares its initial cluster with the member list, which by then has the members that the plan adds first.
+    /// The helper pod. etcd compares its initial cluster with the member list, which by then has
+    /// the members that the plan adds first.
     fn join(&self) -> Result<Rejoin, Objection> {
-        let container = self.workload.template.containers.iter().find(|one| one.name == self.via.container);
-        let container = container.ok_or_else(|| no_resync("the template has no container of etcd"))?;
+        let container = self
+            .workload
+            .template
+            .containers
+            .iter()
+            .find(|one| one.name == self.via.container);
+        let container =
+            container.ok_or_else(|| no_resync("the template has no container of etcd"))?;
         let own = self.workload.ordinal_of(self.name).unwrap_or_default();
-        let earlier = (self.workload.ordinals().end..own).map(|ordinal| self.workload.pod_name(ordinal));
-        let others = self.members.iter().filter(|member| self.listed().is_none_or(|own| own.id != member.id));
+        let earlier =
+            (self.workload.ordinals().end..own).map(|ordinal| self.workload.pod_name(ordinal));
+        let others = self
+            .members
+            .iter()
+            .filter(|member| self.listed().is_none_or(|own| own.id != member.id));
         let listed = others.flat_map(|member| {
-            member.peer_urls.iter().map(|url| (hex(member.id), url.split("://").last().unwrap_or_default().to_owned()))
+            member.peer_urls.iter().map(|url| {
+                (
+                    hex(member.id),
+                    url.split("://").last().unwrap_or_default().to_owned(),
+                )
+            })
         });
         let peers: Vec<String> = listed
             .chain(earlier.map(|pod| (pod.to_string(), self.url_of(pod.as_str()).1)))
             .flat_map(<[_; 2]>::from)
             .collect();
         let ((scheme, address), tls) = (self.url_of(self.name), container.peer_options.join(" "));
-        let arguments = [data_directory(container)?, self.name, scheme, &address, &tls];
-        let arguments: Vec<&str> = arguments.into_iter().chain(peers.iter().map(String::as_str)).collect();
-        Ok(Rejoin::alone("make the new volume that of this learner, in a helper pod".to_owned(), JOIN.with(&arguments)))
+        let arguments = [
+            data_directory(container)?,
+            self.name,
+            scheme,
+            &address,
+            &tls,
+        ];
+        let arguments: Vec<&str> = arguments
+            .into_iter()
+            .chain(peers.iter().map(String::as_str))
+            .collect();
+        Ok(Rejoin::alone(
+            "make the new volume that of this learner, in a helper pod".to_owned(),
+            JOIN.with(&arguments),
+        ))
     }
 
     fn promote(&self) -> Step {
-        let description = format!("promote the learner {} when it has caught up (member promote)", self.name);
+        let description = format!(
+            "promote the learner {} when it has caught up (member promote)",
+            self.name
+        );
         let effect = self.poll(description, &PROMOTE_LEARNER, &[&self.url_of(self.name).1]);
-        let undo = Undo::Impossible { why: "only a removal takes its vote away".to_owned() };
-        let step = Step::observed(effect, self.check(&AdditionCheck::Voter, "a voter"), undo, Rebuild::TIMEOUT);
-        // etcdctl can fail after the promotion. The executor looks for the result between attempts only if a step requires something.
+        let undo = Undo::Impossible {
+            why: "only a removal takes its vote away".to_owned(),
+        };
+        let step = Step::observed(
+            effect,
+            self.check(&AdditionCheck::Voter, "a voter"),
+            undo,
+            Rebuild::TIMEOUT,
+        );
+        // etcdctl can fail after the promotion. The executor looks for the result between attempts
+        // only if a step requires something.
         Step {
             when: When::UnlessApplied,
             requires: vec![self.check(&AdditionCheck::Listed, "in the member list")],
@@ -137,33 +229,77 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     };
     let listed = member.listed();
     let has_started = listed.is_some_and(|member| !member.name.is_empty());
-    let stale = OldVolume::Stale("a removed etcd member can rejoin only with an empty volume".to_owned());
-    let mut addition = Addition::new(if has_started { OldVolume::CatchesUp } else { stale });
+    let stale =
+        OldVolume::Stale("a removed etcd member can rejoin only with an empty volume".to_owned());
+    let mut addition = Addition::new(if has_started {
+        OldVolume::CatchesUp
+    } else {
+        stale
+    });
     if has_started && !request.reuses_volume {
-        let measured = format!("{} is still in the member list, but would start with an empty volume", member.name);
-        let objection = Rule::StillMember.permanent(measured).limit("a member must keep its log");
-        return addition.refuse(objection.hint("keep its PVC, or remove it first (`etcdctl member remove ID`)"));
+        let measured = format!(
+            "{} is still in the member list, but would start with an empty volume",
+            member.name
+        );
+        let objection = Rule::StillMember
+            .permanent(measured)
+            .limit("a member must keep its log");
+        return addition.refuse(
+            objection.hint("keep its PVC, or remove it first (`etcdctl member remove ID`)"),
+        );
     }
-    addition.objections.extend(member.join().err().filter(|_| !has_started));
-    addition.before.extend(listed.is_none().then(|| member.add()));
-    addition.after.extend(listed.is_none_or(|member| member.is_learner).then(|| member.promote()));
+    addition
+        .objections
+        .extend(member.join().err().filter(|_| !has_started));
+    addition
+        .before
+        .extend(listed.is_none().then(|| member.add()));
+    addition.after.extend(
+        listed
+            .is_none_or(|member| member.is_learner)
+            .then(|| member.promote()),
+    );
     addition
 }
 
-/// Replaces a member that is down with a new one. A voter that started empty could elect a leader that lacks committed entries.
+/// Replaces a member that is down with a new one. A voter that started empty could elect a leader
+/// that lacks committed entries.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     let plan = || {
         let member = Newcomer::of(answers, (request.workload, request.name), request.servers)?;
-        let joining = Rebuild { clone: Some(member.join()?), ..Rebuild::default() };
-        if !request.workload.ordinals().any(|ordinal| request.workload.pod_name(ordinal) == *request.name) {
+        let joining = Rebuild {
+            clone: Some(member.join()?),
+            ..Rebuild::default()
+        };
+        if !request
+            .workload
+            .ordinals()
+            .any(|ordinal| request.workload.pod_name(ordinal) == *request.name)
+        {
             return Ok(joining);
         }
-        if answers.topology.serving().any(|one| one.pod == *request.name) {
-            let objection = no_resync(format!("{} works, and would have to leave the cluster first", request.name));
+        if answers
+            .topology
+            .serving()
+            .any(|one| one.pod == *request.name)
+        {
+            let objection = no_resync(format!(
+                "{} works, and would have to leave the cluster first",
+                request.name
+            ));
             return Err(objection.hint("`migrate` moves it with its data"));
         }
-        let before = member.listed().map(|old| member.remove(old)).into_iter().chain([member.add()]).collect();
-        Ok(Rebuild { before, after: vec![member.promote()], ..joining })
+        let before = member
+            .listed()
+            .map(|old| member.remove(old))
+            .into_iter()
+            .chain([member.add()])
+            .collect();
+        Ok(Rebuild {
+            before,
+            after: vec![member.promote()],
+            ..joining
+        })
     };
     plan().unwrap_or_else(Rebuild::refused)
 }
@@ -179,11 +315,24 @@ pub(super) enum AdditionCheck {
 
 impl Condition for AdditionCheck {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
-        judge_members(answers, |members| match (self, members.iter().find(|member| belongs_to(member, pod, answers))) {
-            (Self::Listed, Some(_)) | (Self::Unlisted, None) => Verdict::Holds,
-            (Self::Voter, Some(member)) => holds_if(member.is_voter, || format!("{pod} is still a learner")),
-            (Self::Listed | Self::Voter, None) => Verdict::not_yet(format!("the cluster does not list {pod}")),
-            (Self::Unlisted, Some(_)) => Verdict::not_yet(format!("the cluster still lists {pod}")),
+        judge_members(answers, |members| {
+            match (
+                self,
+                members
+                    .iter()
+                    .find(|member| belongs_to(member, pod, answers)),
+            ) {
+                (Self::Listed, Some(_)) | (Self::Unlisted, None) => Verdict::Holds,
+                (Self::Voter, Some(member)) => {
+                    holds_if(member.is_voter, || format!("{pod} is still a learner"))
+                }
+                (Self::Listed | Self::Voter, None) => {
+                    Verdict::not_yet(format!("the cluster does not list {pod}"))
+                }
+                (Self::Unlisted, Some(_)) => {
+                    Verdict::not_yet(format!("the cluster still lists {pod}"))
+                }
+            }
         })
     }
 }

@@ -9,17 +9,28 @@ use crate::model::{Answer, ContainerName, ContainerSpec, Pod, Probe, ProbeOutput
 use crate::plan::Operation;
 
 /// Translates the container's variables and queries the server.
-const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "exec etcdctl \"$@\"\n");
+const PROBE: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    "exec etcdctl \"$@\"\n"
+);
 
 /// Translates the container's variables and changes the cluster.
-const CHANGE: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "attempt etcdctl \"$@\"\nok \"$output\"\n");
+const CHANGE: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    "attempt etcdctl \"$@\"\nok \"$output\"\n"
+);
 
 /// Only an image with a shell can add its member again, so this always is a script.
-const REMOVE_REJOINED_SCRIPT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("remove-rejoined.sh"));
+const REMOVE_REJOINED_SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("remove-rejoined.sh")
+);
 
-/// Variables that need the script: etcdctl does not know those of the server, and refuses those that duplicate its flags.
+/// Variables that need the script: etcdctl does not know those of the server, and refuses those
+/// that duplicate its flags.
 const NEEDS_TRANSLATION: &[&str] = &[
     "ETCD_ROOT_PASSWORD",
     "ETCD_ROOT_PASSWORD_FILE",
@@ -59,15 +70,27 @@ pub(super) fn probes(workload: &Workload, container: &ContainerName) -> Vec<Prob
     let probe = |query: Query| Probe {
         id: query.id(),
         container: container.clone(),
-        argv: argv(client(workload, container), &query.args(), |args| probe_argv(PROBE, args)),
+        argv: argv(client(workload, container), &query.args(), |args| {
+            probe_argv(PROBE, args)
+        }),
     };
     [Query::Status, Query::Members].map(probe).to_vec()
 }
 
-/// The command of `exec`. etcdctl has no prompt, so it needs words; and the usual image has no shell.
-pub(super) fn console(workload: &Workload, container: &ContainerName, words: &[&str]) -> Option<Vec<String>> {
-    let script = [include_str!("../env_or_file.sh"), include_str!("client.sh"), "exec \"$@\""];
-    (!words.is_empty() && client(workload, container) == "script").then(|| console_argv(&script, words))
+/// The command of `exec`. etcdctl has no prompt, so it needs words; and the usual image has no
+/// shell.
+pub(super) fn console(
+    workload: &Workload,
+    container: &ContainerName,
+    words: &[&str],
+) -> Option<Vec<String>> {
+    let script = [
+        include_str!("../env_or_file.sh"),
+        include_str!("client.sh"),
+        "exec \"$@\"",
+    ];
+    (!words.is_empty() && client(workload, container) == "script")
+        .then(|| console_argv(&script, words))
 }
 
 /// How etcdctl is started.
@@ -96,7 +119,8 @@ operations! {
     /// The data directory, and the member.
     FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Word)
         => |args| server(args[0], args[1], LOOPBACK, &[], &["ETCD_FORCE_NEW_CLUSTER=true".to_owned()]);
-    /// The data directory; the name, and the scheme and address of the peer URL; its options for TLS; the names and addresses of the others.
+    /// The data directory; the name, and the scheme and address of the peer URL; its options for
+    /// TLS; the names and addresses of the others.
     JOIN = "etcd.join" (Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text)) [Word, Host] => |args| {
         let others: Vec<_> = args[5..].chunks(2).map(|other| format!("{}={}://{}", other[0], args[2], other[1])).collect();
         let tls: Vec<_> = args[4].split(' ').filter_map(peer_variable).collect();
@@ -104,17 +128,32 @@ operations! {
     };
 }
 
-/// Raft logs its state once the data directory is complete. A forced cluster serves once it has removed the other members.
-pub(super) const SERVERS: &[(Definition, &str)] =
-    &[(READ_POSITION, "newRaft "), (JOIN, "newRaft "), (FORCE_NEW_CLUSTER, "ready to serve client requests")];
+/// Raft logs its state once the data directory is complete. A forced cluster serves once it has
+/// removed the other members.
+pub(super) const SERVERS: &[(Definition, &str)] = &[
+    (READ_POSITION, "newRaft "),
+    (JOIN, "newRaft "),
+    (FORCE_NEW_CLUSTER, "ready to serve client requests"),
+];
 
 const LOOPBACK: &str = "http://127.0.0.1:2380";
 
-/// The command of a server that no client reaches, and that never founds a cluster in an empty directory. It has variables only: etcd
-/// refuses an option that the template also sets as a variable.
-fn server(directory: &str, name: &str, peer_url: &str, others: &[String], more: &[String]) -> Vec<String> {
+/// The command of a server that no client reaches, and that never founds a cluster in an empty
+/// directory. It has variables only: etcd refuses an option that the template also sets as a
+/// variable.
+fn server(
+    directory: &str,
+    name: &str,
+    peer_url: &str,
+    others: &[String],
+    more: &[String],
+) -> Vec<String> {
     let cluster = [&[format!("{name}={peer_url}")], others].concat().join(",");
-    let listener = if peer_url.starts_with("https") { "https://127.0.0.1:2380" } else { LOOPBACK };
+    let listener = if peer_url.starts_with("https") {
+        "https://127.0.0.1:2380"
+    } else {
+        LOOPBACK
+    };
     let settings = [
         ("NAME", name),
         ("LISTEN_CLIENT_URLS", "http://127.0.0.1:2379"),
@@ -125,45 +164,82 @@ fn server(directory: &str, name: &str, peer_url: &str, others: &[String], more: 
         ("INITIAL_CLUSTER_STATE", "existing"),
         ("LOG_LEVEL", "info"),
     ];
-    let settings = settings.into_iter().chain((!directory.is_empty()).then_some(("DATA_DIR", directory)));
+    let settings = settings
+        .into_iter()
+        .chain((!directory.is_empty()).then_some(("DATA_DIR", directory)));
     let variables = settings.map(|(name, value)| format!("ETCD_{name}={value}"));
-    variables.chain(more.iter().cloned()).chain(["etcd".to_owned()]).collect()
+    variables
+        .chain(more.iter().cloned())
+        .chain(["etcd".to_owned()])
+        .collect()
 }
 
-/// The variable for an option such as `cert-file=/tls/peer.crt` or `auto-tls`; `None` if Kubernetes might expand its value.
+/// The variable for an option such as `cert-file=/tls/peer.crt` or `auto-tls`; `None` if Kubernetes
+/// might expand its value.
 fn peer_variable(option: &str) -> Option<String> {
     let (name, value) = option.split_once('=').unwrap_or((option, "true"));
-    (!name.is_empty() && !option.contains('$'))
-        .then(|| format!("ETCD_PEER_{}={value}", name.to_uppercase().replace('-', "_")))
+    (!name.is_empty() && !option.contains('$')).then(|| {
+        format!(
+            "ETCD_PEER_{}={value}",
+            name.to_uppercase().replace('-', "_")
+        )
+    })
 }
 
-/// The ID of a learner does not exist when the plan is made, so the plan has its address, and the image may have no shell to look it up.
+/// The ID of a learner does not exist when the plan is made, so the plan has its address, and the
+/// image may have no shell to look it up.
 pub(super) fn id_lookup(operation: &Operation) -> Option<IdLookup> {
     let client = operation.arguments.first()?;
     let query = LIST_MEMBERS.with(&[client]);
     if operation.name == UPDATE_PEER_URL.name {
-        return Some(IdLookup { query, complete: with_new_url });
+        return Some(IdLookup {
+            query,
+            complete: with_new_url,
+        });
     }
-    let is_on_learner = [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str());
-    is_on_learner.then_some(IdLookup { query, complete: with_member_id })
+    let is_on_learner =
+        [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str());
+    is_on_learner.then_some(IdLookup {
+        query,
+        complete: with_member_id,
+    })
 }
 
 fn with_new_url(operation: &Operation, output: &str) -> Result<Operation, String> {
-    let ([client, old, new], [member]) = (&operation.arguments[..], &ListedMember::all(output)?[..]) else {
+    let ([client, old, new], [member]) =
+        (&operation.arguments[..], &ListedMember::all(output)?[..])
+    else {
         return Err("the cluster does not have exactly one member".to_owned());
     };
-    let url = member.peer_urls.first().ok_or("the member has no peer URL")?;
-    Ok(UPDATE_PEER_URL.with(&[client, &hex(member.id), &url.replacen(&format!("//{old}."), &format!("//{new}."), 1)]))
+    let url = member
+        .peer_urls
+        .first()
+        .ok_or("the member has no peer URL")?;
+    Ok(UPDATE_PEER_URL.with(&[
+        client,
+        &hex(member.id),
+        &url.replacen(&format!("//{old}."), &format!("//{new}."), 1),
+    ]))
 }
 
 /// Replaces the address of a learner with its ID in the member list.
 fn with_member_id(operation: &Operation, output: &str) -> Result<Operation, String> {
     let mut operation = operation.clone();
-    let address = operation.arguments.last_mut().ok_or("the address of the learner is missing")?;
-    let has_address = |url: &String| url.split_once("://").is_some_and(|(_, found)| found == address);
+    let address = operation
+        .arguments
+        .last_mut()
+        .ok_or("the address of the learner is missing")?;
+    let has_address = |url: &String| {
+        url.split_once("://")
+            .is_some_and(|(_, found)| found == address)
+    };
     let members = ListedMember::all(output)?;
-    let learner = members.iter().find(|member| member.is_learner && member.peer_urls.iter().any(has_address));
-    *address = hex(learner.ok_or_else(|| format!("no learner has the address {address}"))?.id);
+    let learner = members
+        .iter()
+        .find(|member| member.is_learner && member.peer_urls.iter().any(has_address));
+    *address = hex(learner
+        .ok_or_else(|| format!("no learner has the address {address}"))?
+        .id);
     Ok(operation)
 }
 
@@ -172,17 +248,30 @@ fn change_script(args: &[&str]) -> Vec<String> {
 }
 
 /// Creates an operation on the member with this ID.
-pub(super) fn change(definition: &Definition, workload: &Workload, container: &ContainerName, id: &str) -> Operation {
+pub(super) fn change(
+    definition: &Definition,
+    workload: &Workload,
+    container: &ContainerName,
+    id: &str,
+) -> Operation {
     definition.with(&[client(workload, container), id])
 }
 
 /// Chooses a [`CLIENT`]: a script only if necessary, because the image may have no shell.
 pub(super) fn client(workload: &Workload, container: &ContainerName) -> &'static str {
-    workload.template.containers.iter().find(|one| one.name == *container).map_or("etcdctl", of_container)
+    workload
+        .template
+        .containers
+        .iter()
+        .find(|one| one.name == *container)
+        .map_or("etcdctl", of_container)
 }
 
 pub(super) fn of_container(container: &ContainerSpec) -> &'static str {
-    let needs_script = container.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str()));
+    let needs_script = container
+        .env_names
+        .iter()
+        .any(|name| NEEDS_TRANSLATION.contains(&name.as_str()));
     if needs_script { "script" } else { "etcdctl" }
 }
 
@@ -192,13 +281,21 @@ fn argv(client: &str, args: &[&str], by_script: fn(&[&str]) -> Vec<String>) -> V
     if client == "script" {
         return by_script(&args);
     }
-    std::iter::once("etcdctl").chain(args).map(str::to_owned).collect()
+    std::iter::once("etcdctl")
+        .chain(args)
+        .map(str::to_owned)
+        .collect()
 }
 
-/// Returns the output of a probe. When `ETCDCTL_ENDPOINTS` lists several members and one is down, etcdctl fails but still prints the
-/// status of the others.
-pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, query: Query) -> Result<&'a str, String> {
-    let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == query.id();
+/// Returns the output of a probe. When `ETCDCTL_ENDPOINTS` lists several members and one is down,
+/// etcdctl fails but still prints the status of the others.
+pub(super) fn output_of<'a>(
+    outputs: &[&'a ProbeOutput],
+    pod: &Pod,
+    query: Query,
+) -> Result<&'a str, String> {
+    let is_match =
+        |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == query.id();
     answer::stdout_of(outputs, pod, query.id()).or_else(|why| {
         match outputs.iter().find(is_match).map(|one| &one.answer) {
             Some(Answer::Ended { stdout, .. }) if stdout.starts_with("[{") => Ok(stdout),

@@ -1,9 +1,10 @@
 //! etcd.
 //!
-//! Two probes per pod, each one run of etcdctl: the member's status and the member list. The official images have no shell, so
-//! etcdctl runs directly, with the `ETCDCTL_*` variables of its container. `client.sh` is used only when the container has variables
-//! that etcdctl does not understand. A learner returns no member list. The recordings in `tests/data/etcd` are from etcd 3.4.23 and
-//! 3.6.8.
+//! Two probes per pod, each one run of etcdctl: the member's status and the member list. The
+//! official images have no shell, so etcdctl runs directly, with the `ETCDCTL_*` variables of its
+//! container. `client.sh` is used only when the container has variables that etcdctl does not
+//! understand. A learner returns no member list. The recordings in `tests/data/etcd` are from etcd
+//! 3.4.23 and 3.6.8.
 
 mod addition;
 mod client;
@@ -18,18 +19,27 @@ mod tests;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, Joining, LeaderTransfer, Operations, RemovalMethod, Resync};
+use crate::engine::{
+    AdditionMethod, Engine, Joining, LeaderTransfer, Operations, RemovalMethod, Resync,
+};
 
 /// How a workload is recognised as etcd.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("etcd")), ("etcd_cluster", None)],
+    labels: &[
+        ("app.kubernetes.io/name", Some("etcd")),
+        ("etcd_cluster", None),
+    ],
     images: &["etcd"],
     sidecars: &[
-        "exporter", "metrics", "operator", "backup", "restore", "defrag", "snapshot", "browser", "keeper", "proxy",
-        "gateway", "init", "druid", "ui", "client",
+        "exporter", "metrics", "operator", "backup", "restore", "defrag", "snapshot", "browser",
+        "keeper", "proxy", "gateway", "init", "druid", "ui", "client",
     ],
     ports: &[[2379, 2380]],
-    variables: &["ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_INITIAL_ADVERTISE_PEER_URLS"],
+    variables: &[
+        "ETCD_INITIAL_CLUSTER",
+        "ETCD_INITIAL_CLUSTER_TOKEN",
+        "ETCD_INITIAL_ADVERTISE_PEER_URLS",
+    ],
 };
 
 /// The entry in `ENGINES`.
@@ -40,7 +50,10 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |workload, _, container| client::probes(workload, container),
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
-    conditions: &[judge::<WithId<removal::RemovalCheck>>, judge::<addition::AdditionCheck>],
+    conditions: &[
+        judge::<WithId<removal::RemovalCheck>>,
+        judge::<addition::AdditionCheck>,
+    ],
     leader_transfer: LeaderTransfer::ToCandidate(removal::transfer),
     resync: Resync::Verified(addition::rebuild),
     recovery: |_, _| Some(&recovery::Etcd),
@@ -48,8 +61,15 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[client::Query::Status.id()],
     console: client::console,
     quorum_ports: &[2380],
-    operations: Operations { id_lookup: client::id_lookup, servers: client::SERVERS, ..client::OPERATIONS },
-    addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
+    operations: Operations {
+        id_lookup: client::id_lookup,
+        servers: client::SERVERS,
+        ..client::OPERATIONS
+    },
+    addition: AdditionMethod {
+        joining: Joining::Steps(addition::addition),
+        ..AdditionMethod::VERIFIED
+    },
     peer_ports: &[2380],
     ..Engine::UNKNOWN
 };

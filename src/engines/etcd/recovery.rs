@@ -1,7 +1,8 @@
 //! etcd without a majority, and members on new volumes.
 //!
-//! Its images have no shell, so a helper pod runs the server itself, until that has logged that the data directory is ready. With data, the
-//! member's own pod then ignores every `--initial-*` option of its template.
+//! Its images have no shell, so a helper pod runs the server itself, until that has logged that the
+//! data directory is ready. With data, the member's own pod then ignores every `--initial-*` option
+//! of its template.
 
 use super::client::{self, FORCE_NEW_CLUSTER, READ_POSITION, UPDATE_PEER_URL};
 use super::topology::{member_list, read_pods};
@@ -10,42 +11,72 @@ use crate::engine::voting_group::is_majority;
 use crate::engine::{DataPlace, ProbeAnswers, Recovery, Rejoin, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Rule};
 
-/// A position is the index of the last entry that a member knows to be committed. A forced cluster discards later ones.
+/// A position is the index of the last entry that a member knows to be committed. A forced cluster
+/// discards later ones.
 pub(super) struct Etcd;
 
 impl Recovery for Etcd {
     fn can_elect(&self, answers: &ProbeAnswers<'_>) -> bool {
         let probed_pods = read_pods(answers.pods, answers.outputs);
-        let listed = member_list(&probed_pods).map(|members| members.iter().filter(|one| !one.is_learner).count());
-        is_majority(probed_pods.servers().count(), listed.unwrap_or(answers.pods.len()))
+        let listed = member_list(&probed_pods)
+            .map(|members| members.iter().filter(|one| !one.is_learner).count());
+        is_majority(
+            probed_pods.servers().count(),
+            listed.unwrap_or(answers.pods.len()),
+        )
     }
 
     fn position(&self, answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<String> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
-        Some(format!("index {}", probed_pods.answer_of(pod.as_str()).ok()?.raft_applied_index))
+        Some(format!(
+            "index {}",
+            probed_pods.answer_of(pod.as_str()).ok()?.raft_applied_index
+        ))
     }
 
     fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection> {
-        Ok(Rejoin::reading(member, READ_POSITION.with(&[data_directory(place.container)?, member.as_str()])))
+        Ok(Rejoin::reading(
+            member,
+            READ_POSITION.with(&[data_directory(place.container)?, member.as_str()]),
+        ))
     }
 
-    /// The line is `newRaft ID [peers: [], term: 2, commit: 17, applied: 0, lastindex: 17, lastterm: 2]`.
+    /// The line is `newRaft ID [peers: [], term: 2, commit: 17, applied: 0, lastindex: 17,
+    /// lastterm: 2]`.
     fn parse_report(&self, report: &str) -> Option<String> {
-        Some(format!("index {}", numbers(report.split_once("commit: ")?.1.split(',').next()?)?[0]))
+        Some(format!(
+            "index {}",
+            numbers(report.split_once("commit: ")?.1.split(',').next()?)?[0]
+        ))
     }
 
     fn includes(&self, one: &str, other: &str) -> bool {
-        numbers(one).zip(numbers(other)).is_some_and(|(one, other)| one >= other)
+        numbers(one)
+            .zip(numbers(other))
+            .is_some_and(|(one, other)| one >= other)
     }
 
-    fn bootstrap(&self, newest: &Survivor, _: &[&Survivor], place: &DataPlace<'_>) -> Result<Start, Objection> {
+    fn bootstrap(
+        &self,
+        newest: &Survivor,
+        _: &[&Survivor],
+        place: &DataPlace<'_>,
+    ) -> Result<Start, Objection> {
         let (owner, name) = (newest.owner.as_str(), newest.server.pod.name.as_str());
-        let description = format!("remove all other members from the data of {owner} (force-new-cluster)");
+        let description =
+            format!("remove all other members from the data of {owner} (force-new-cluster)");
         let force = FORCE_NEW_CLUSTER.with(&[data_directory(place.container)?, name]);
         let update = UPDATE_PEER_URL.with(&[client::of_container(place.container), owner, name]);
-        let update = newest.server.poll(format!("give the member the peer URL of {name} (member update)"), update);
+        let update = newest.server.poll(
+            format!("give the member the peer URL of {name} (member update)"),
+            update,
+        );
         let commands = Vec::from_iter(newest.is_exchanged().then_some(update));
-        Ok(Start { prepare: Some(Rejoin::alone(description, force)), commands, note: None })
+        Ok(Start {
+            prepare: Some(Rejoin::alone(description, force)),
+            commands,
+            note: None,
+        })
     }
 
     /// A removed member never returns.
@@ -56,13 +87,21 @@ impl Recovery for Etcd {
 
 /// The argument for the data directory; empty if the helper pod inherits it as a variable.
 pub(super) fn data_directory(container: &ContainerSpec) -> Result<&str, Objection> {
-    if container.env_names.iter().any(|name| name == "ETCD_DATA_DIR") {
+    if container
+        .env_names
+        .iter()
+        .any(|name| name == "ETCD_DATA_DIR")
+    {
         return Ok("");
     }
-    container.data_directory.as_deref().filter(|path| !path.contains('$')).ok_or_else(|| {
-        Rule::Settings
-            .unknown("the data directory of etcd is unknown")
-            .limit("a helper pod must find it")
-            .hint("set it with --data-dir or ETCD_DATA_DIR in the pod template")
-    })
+    container
+        .data_directory
+        .as_deref()
+        .filter(|path| !path.contains('$'))
+        .ok_or_else(|| {
+            Rule::Settings
+                .unknown("the data directory of etcd is unknown")
+                .limit("a helper pod must find it")
+                .hint("set it with --data-dir or ETCD_DATA_DIR in the pod template")
+        })
 }

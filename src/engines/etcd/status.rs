@@ -1,4 +1,5 @@
-//! JSON output of etcdctl. It has IDs as 64-bit integers; people and commands use them in hexadecimal.
+//! JSON output of etcdctl. It has IDs as 64-bit integers; people and commands use them in
+//! hexadecimal.
 
 use serde::Deserialize;
 
@@ -38,14 +39,16 @@ struct EndpointStatus {
 }
 
 impl Status {
-    /// Parses the status of the member in a pod; when there are several, the member is found by its address.
+    /// Parses the status of the member in a pod; when there are several, the member is found by its
+    /// address.
     pub(super) fn read(text: &str, pod: &Pod) -> Result<Self, String> {
         let mut answers: Vec<EndpointStatus> = parse(text)?;
         if answers.len() > 1 {
             answers.retain(|one| pod.is_host(host(&one.endpoint)));
         }
         let own = answers.pop().filter(|_| answers.is_empty());
-        own.map(|one| one.status).ok_or_else(|| "ETCDCTL_ENDPOINTS does not include the pod's own member".to_owned())
+        own.map(|one| one.status)
+            .ok_or_else(|| "ETCDCTL_ENDPOINTS does not include the pod's own member".to_owned())
     }
 }
 

@@ -1,7 +1,8 @@
-//! Hooks: commands in annotations of a StatefulSet that return the state of its members and drain them.
+//! Hooks: commands in annotations of a StatefulSet that return the state of its members and drain
+//! them.
 //!
-//! The value of each annotation is a command as a JSON array. It runs without a shell, unless it starts one. `{pod}` stands for the pod to
-//! be removed.
+//! The value of each annotation is a command as a JSON array. It runs without a shell, unless it
+//! starts one. `{pod}` stands for the pod to be removed.
 
 use crate::engine::operation::Parameter::{OneOf, Word};
 use crate::engine::operation::operations;
@@ -24,7 +25,8 @@ pub(super) const REMOVED: &str = "kubectl-stateful.io/hook-removed";
 pub(super) const UNDO_REMOVAL: &str = "kubectl-stateful.io/hook-undo-removal";
 
 operations! {
-    /// The annotation, and the pod to be removed. The command is read from the StatefulSet when the step runs.
+    /// The annotation, and the pod to be removed. The command is read from the StatefulSet when the
+    /// step runs.
     HOOK = "hook" (OneOf(&[BEFORE_REMOVAL, REMOVED, UNDO_REMOVAL]), Word) => |_| Vec::new();
 }
 
@@ -38,37 +40,58 @@ pub fn is_hook(operation: &Operation) -> bool {
 /// # Errors
 /// If the StatefulSet has no such hook.
 pub fn hook_argv(operation: &Operation, workload: &Workload) -> Result<Vec<String>, String> {
-    let [annotation, pod] = &operation.arguments[..] else { return Err(format!("{operation} is not a hook")) };
-    command(workload, annotation, pod).unwrap_or_else(|| Err(format!("annotation {annotation} no longer exists")))
+    let [annotation, pod] = &operation.arguments[..] else {
+        return Err(format!("{operation} is not a hook"));
+    };
+    command(workload, annotation, pod)
+        .unwrap_or_else(|| Err(format!("annotation {annotation} no longer exists")))
 }
 
 /// Removes the hooks that `status` would run (`--no-hooks`).
 pub fn remove_probe_hooks(workload: &mut Workload) {
-    workload.meta.annotations.retain(|key, _| ![ROLE, LAG].contains(&key.as_str()));
+    workload
+        .meta
+        .annotations
+        .retain(|key, _| ![ROLE, LAG].contains(&key.as_str()));
 }
 
 /// Returns the command of a hook; `None` if the annotation does not exist.
 ///
 /// # Errors
 /// If the annotation is not a JSON array of strings.
-pub(super) fn command(workload: &Workload, annotation: &str, removed_pod: &str) -> Option<Result<Vec<String>, String>> {
+pub(super) fn command(
+    workload: &Workload,
+    annotation: &str,
+    removed_pod: &str,
+) -> Option<Result<Vec<String>, String>> {
     let text = workload.meta.annotations.get(annotation)?;
-    let argv = serde_json::from_str::<Vec<String>>(text).ok().filter(|argv| !argv.is_empty());
+    let argv = serde_json::from_str::<Vec<String>>(text)
+        .ok()
+        .filter(|argv| !argv.is_empty());
     Some(match argv {
-        Some(argv) => Ok(argv.into_iter().map(|arg| arg.replace("{pod}", removed_pod)).collect()),
-        None => Err(format!("annotation {annotation} is not a JSON array of strings")),
+        Some(argv) => Ok(argv
+            .into_iter()
+            .map(|arg| arg.replace("{pod}", removed_pod))
+            .collect()),
+        None => Err(format!(
+            "annotation {annotation} is not a JSON array of strings"
+        )),
     })
 }
 
 /// Whether the StatefulSet has hooks that return the state of its members.
 pub(in crate::engines) fn declares_probes(workload: &Workload) -> bool {
-    [ROLE, LAG].iter().any(|annotation| workload.meta.annotations.contains_key(*annotation))
+    [ROLE, LAG]
+        .iter()
+        .any(|annotation| workload.meta.annotations.contains_key(*annotation))
 }
 
 /// Whether the StatefulSet has any hooks.
 pub(super) fn has_hooks(workload: &Workload) -> bool {
     declares_probes(workload)
-        || [BEFORE_REMOVAL, REMOVED].iter().any(|annotation| workload.meta.annotations.contains_key(*annotation))
+        || [BEFORE_REMOVAL, REMOVED]
+            .iter()
+            .any(|annotation| workload.meta.annotations.contains_key(*annotation))
 }
 
 #[cfg(test)]
@@ -77,14 +100,22 @@ mod tests {
 
     fn parse_hook(text: &str) -> Option<Result<Vec<String>, String>> {
         let mut workload = Workload::default();
-        workload.meta.annotations.insert(REMOVED.to_owned(), text.to_owned());
+        workload
+            .meta
+            .annotations
+            .insert(REMOVED.to_owned(), text.to_owned());
         command(&workload, REMOVED, "web-2")
     }
 
     #[test]
     fn hooks_are_json_arrays_in_which_the_removed_pod_is_replaced() {
         let argv = parse_hook(r#"["sh", "-c", "test ! -e /members/{pod}"]"#);
-        assert_eq!(argv, Some(Ok(["sh", "-c", "test ! -e /members/web-2"].map(str::to_owned).to_vec())));
+        assert_eq!(
+            argv,
+            Some(Ok(["sh", "-c", "test ! -e /members/web-2"]
+                .map(str::to_owned)
+                .to_vec()))
+        );
         for bad in ["", "[]", "sh -c true", r#"["sh", 1]"#, r#"{"a": "b"}"#] {
             assert!(parse_hook(bad).is_some_and(|read| read.is_err()), "{bad}");
         }

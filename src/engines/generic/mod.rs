@@ -1,12 +1,15 @@
-//! Workloads that no other engine recognises. Roles are read from pod labels, unless the StatefulSet has [`hooks`]: commands that return
-//! the role and drain a member.
+//! Workloads that no other engine recognises. Roles are read from pod labels, unless the
+//! StatefulSet has [`hooks`]: commands that return the role and drain a member.
 
 pub(super) mod hooks;
 
 use crate::engine::fingerprint::Recognition;
-use crate::engine::{AdditionMethod, Engine, Evidence, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer};
+use crate::engine::{
+    AdditionMethod, Engine, Evidence, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer,
+};
 use crate::model::{
-    ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Rule, Topology, Workload,
+    ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Rule,
+    Topology, Workload,
 };
 use crate::plan::{AppliedWhen, Effect, Step, Timeout, Undo};
 
@@ -35,7 +38,8 @@ pub(super) const ENGINE: Engine = Engine {
     recognition: &AnyWorkload,
     role_probes: &[ROLE_ID],
     without_free_text: |id, text| {
-        ([ROLE_ID, LAG_ID].contains(&id) && !is_valid_answer(text)).then(|| answer::REMOVED.to_owned())
+        ([ROLE_ID, LAG_ID].contains(&id) && !is_valid_answer(text))
+            .then(|| answer::REMOVED.to_owned())
     },
     operations: hooks::OPERATIONS,
     addition: AdditionMethod::VERIFIED,
@@ -47,7 +51,11 @@ struct AnyWorkload;
 
 impl Recognition for AnyWorkload {
     fn recognise(&self, workload: &Workload) -> Option<Evidence> {
-        let by = if hooks::has_hooks(workload) { "hook annotations" } else { "no engine detected" };
+        let by = if hooks::has_hooks(workload) {
+            "hook annotations"
+        } else {
+            "no engine detected"
+        };
         Some(Evidence::Other(by))
     }
 
@@ -63,29 +71,60 @@ impl Recognition for AnyWorkload {
 fn probes(workload: &Workload, _: &Pod, container: &ContainerName) -> Vec<Probe> {
     let probe = |(id, annotation): (&'static str, &str)| {
         let argv = hooks::command(workload, annotation, "")?.ok()?;
-        Some(Probe { id, container: container.clone(), argv })
+        Some(Probe {
+            id,
+            container: container.clone(),
+            argv,
+        })
     };
-    [(ROLE_ID, hooks::ROLE), (LAG_ID, hooks::LAG)].into_iter().filter_map(probe).collect()
+    [(ROLE_ID, hooks::ROLE), (LAG_ID, hooks::LAG)]
+        .into_iter()
+        .filter_map(probe)
+        .collect()
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let why = "no engine to query";
     let member = |pod: &&Pod| {
-        let role =
-            if workload.meta.annotations.contains_key(hooks::ROLE) { role_from_hook(outputs, pod) } else { role(pod) };
-        let lag = workload.meta.annotations.contains_key(hooks::LAG).then(|| lag(outputs, pod));
+        let role = if workload.meta.annotations.contains_key(hooks::ROLE) {
+            role_from_hook(outputs, pod)
+        } else {
+            role(pod)
+        };
+        let lag = workload
+            .meta
+            .annotations
+            .contains_key(hooks::LAG)
+            .then(|| lag(outputs, pod));
         let lag = lag.filter(|_| role == Known::Value(Role::Replica));
-        Member { role, lag, ..Member::unknown(pod.name(), why) }
+        Member {
+            role,
+            lag,
+            ..Member::unknown(pod.name(), why)
+        }
     };
     let members: Vec<Member> = pods.iter().map(member).collect();
     // It is unknown how peers share their data, so a quorum of all ordinals must remain.
     let is_peer = |member: &Member| member.role == Known::Value(Role::Peer);
-    let vote = |(member, pod): (&Member, &&Pod)| PartCopy::new(Some(pod.name()), is_peer(member) && pod.is_ready());
+    let vote = |(member, pod): (&Member, &&Pod)| {
+        PartCopy::new(Some(pod.name()), is_peer(member) && pod.is_ready())
+    };
     // With as many pods missing as present, the quorum is lost, however large `replicas` is.
-    let missing = (pods.len()..workload.replicas as usize).take(pods.len()).map(|_| PartCopy::new(None, false));
+    let missing = (pods.len()..workload.replicas as usize)
+        .take(pods.len())
+        .map(|_| PartCopy::new(None, false));
     let peers = || Part::voters("member", members.iter().zip(pods).map(vote).chain(missing));
-    let parts = members.iter().any(is_peer).then(peers).into_iter().collect();
-    Topology { members, parts, ..Topology::unknown([], why) }
+    let parts = members
+        .iter()
+        .any(is_peer)
+        .then(peers)
+        .into_iter()
+        .collect();
+    Topology {
+        members,
+        parts,
+        ..Topology::unknown([], why)
+    }
 }
 
 /// ID of the probe for the role.
@@ -107,7 +146,10 @@ fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
     match answer::stdout_of(outputs, pod, ROLE_ID) {
         Err(why) => Known::Unknown(why),
         Ok(value) => parse_role(value.trim()).unwrap_or_else(|| {
-            Known::unknown(format!("hook-role printed {:?}, which is not a role", answer::one_line(value)))
+            Known::unknown(format!(
+                "hook-role printed {:?}, which is not a role",
+                answer::one_line(value)
+            ))
         }),
     }
 }
@@ -115,10 +157,18 @@ fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
 /// Parses the output of the lag hook.
 fn lag(outputs: &[&ProbeOutput], pod: &Pod) -> Lag {
     let bytes = answer::stdout_of(outputs, pod, LAG_ID).and_then(|text| {
-        let invalid = || format!("hook-lag printed {:?}, which is not a number", answer::one_line(text));
+        let invalid = || {
+            format!(
+                "hook-lag printed {:?}, which is not a number",
+                answer::one_line(text)
+            )
+        };
         text.trim().parse().map_err(|_| invalid())
     });
-    Lag::new(bytes.map_or_else(Known::Unknown, Known::Value), Known::unknown("not queried"))
+    Lag::new(
+        bytes.map_or_else(Known::Unknown, Known::Value),
+        Known::unknown("not queried"),
+    )
 }
 
 /// Plans a removal with the hooks of the StatefulSet.
@@ -132,30 +182,48 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
         return Removal::unknown("this engine");
     }
     let declared = [&before, &removed, &undo_hook];
-    let invalid: Vec<&String> = declared.into_iter().flatten().filter_map(|command| command.as_ref().err()).collect();
+    let invalid: Vec<&String> = declared
+        .into_iter()
+        .flatten()
+        .filter_map(|command| command.as_ref().err())
+        .collect();
     if let Some(why) = invalid.first() {
         let rule = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
-        return Removal::refused(vec![Rule::Unsupported.permanent((*why).clone()).limit(rule)]);
+        return Removal::refused(vec![
+            Rule::Unsupported.permanent((*why).clone()).limit(rule),
+        ]);
     }
     let pod = answers.pods.iter().find(|pod| pod.meta.name == name);
     let own = pod.and_then(|pod| request.own_server(pod));
-    let container_unknown =
-        before.is_some() && own.is_none() || removed.is_some() && request.any_remaining_server().is_none();
+    let container_unknown = before.is_some() && own.is_none()
+        || removed.is_some() && request.any_remaining_server().is_none();
     if container_unknown {
         let measured = "it is unknown in which container to run the hook";
         let rule = "set annotation kubectl-stateful.io/container, or pass --container";
         return Removal::refused(vec![Rule::Unsupported.unknown(measured).limit(rule)]);
     }
-    let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_server()) {
+    let undo = match undo_hook
+        .and_then(Result::ok)
+        .zip(request.any_remaining_server())
+    {
         Some((argv, server)) => {
-            let description = format!("run hook-undo-removal for {name} in {}: {argv:?}", server.pod.name);
+            let description = format!(
+                "run hook-undo-removal for {name} in {}: {argv:?}",
+                server.pod.name
+            );
             let operation = hooks::HOOK.with(&[hooks::UNDO_REMOVAL, name]);
-            Undo::by(server.command(description, operation), AppliedWhen::Idempotent, Vec::new())
+            Undo::by(
+                server.command(description, operation),
+                AppliedWhen::Idempotent,
+                Vec::new(),
+            )
         }
-        None if request.remaining.is_empty() => {
-            Undo::Impossible { why: "no member remains to add it again".to_owned() }
-        }
-        None => Undo::NotNeeded { why: "hook-undo-removal is not set".to_owned() },
+        None if request.remaining.is_empty() => Undo::Impossible {
+            why: "no member remains to add it again".to_owned(),
+        },
+        None => Undo::NotNeeded {
+            why: "hook-undo-removal is not set".to_owned(),
+        },
     };
     let drain = before.and_then(Result::ok).zip(own).map(|(argv, server)| {
         let description = format!("run hook-before-removal in {name}: {argv:?}");
@@ -163,13 +231,22 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
         let effect = server.command(description, operation);
         step(request, effect, undo)
     });
-    let wait = removed.and_then(Result::ok).zip(request.any_remaining_server()).map(|(argv, server)| {
-        let description = format!("wait until hook-removed confirms the removal of {name}: {argv:?}");
-        let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
-        let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
-        step(request, server.poll(description, operation), undo)
-    });
-    Removal { before: drain.into_iter().chain(wait).collect(), ..Removal::default() }
+    let wait = removed
+        .and_then(Result::ok)
+        .zip(request.any_remaining_server())
+        .map(|(argv, server)| {
+            let description =
+                format!("wait until hook-removed confirms the removal of {name}: {argv:?}");
+            let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
+            let undo = Undo::NotNeeded {
+                why: "waiting changes nothing".to_owned(),
+            };
+            step(request, server.poll(description, operation), undo)
+        });
+    Removal {
+        before: drain.into_iter().chain(wait).collect(),
+        ..Removal::default()
+    }
 }
 
 fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
@@ -178,16 +255,23 @@ fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
 
 /// Reads the role from a pod's labels.
 fn role(pod: &Pod) -> Known<Role> {
-    let labelled = ROLE_LABELS.iter().find_map(|label| Some((label, pod.meta.labels.get(*label)?)));
-    let Some((label, value)) = labelled else { return Known::unknown("no role label") };
-    parse_role(value).unwrap_or_else(|| Known::unknown(format!("label {label}={value} is not a known role")))
+    let labelled = ROLE_LABELS
+        .iter()
+        .find_map(|label| Some((label, pod.meta.labels.get(*label)?)));
+    let Some((label, value)) = labelled else {
+        return Known::unknown("no role label");
+    };
+    parse_role(value)
+        .unwrap_or_else(|| Known::unknown(format!("label {label}={value} is not a known role")))
 }
 
 /// Parses the name of a role.
 fn parse_role(value: &str) -> Option<Known<Role>> {
     match value.to_ascii_lowercase().as_str() {
         "primary" | "master" | "leader" => Some(Known::Value(Role::Primary)),
-        "replica" | "slave" | "secondary" | "standby" | "follower" => Some(Known::Value(Role::Replica)),
+        "replica" | "slave" | "secondary" | "standby" | "follower" => {
+            Some(Known::Value(Role::Replica))
+        }
         "peer" => Some(Known::Value(Role::Peer)),
         _ => None,
     }
@@ -206,17 +290,36 @@ mod tests {
     #[test]
     fn the_only_peer_is_not_safe_to_stop() {
         use crate::engines::tests::{blockers_of, pod, probe_stdout};
-        let mut workload = Workload { replicas: 1, ..Workload::default() };
-        workload.meta.annotations.insert(hooks::ROLE.to_owned(), "role".to_owned());
-        let topology = read(&workload, &[&pod("q-0")], &[&probe_stdout("q-0", ROLE_ID, "peer")]);
-        assert_eq!(blockers_of(&topology, "q-0"), ["quorum: 0 of 1 member would remain; a quorum needs 1"]);
+        let mut workload = Workload {
+            replicas: 1,
+            ..Workload::default()
+        };
+        workload
+            .meta
+            .annotations
+            .insert(hooks::ROLE.to_owned(), "role".to_owned());
+        let topology = read(
+            &workload,
+            &[&pod("q-0")],
+            &[&probe_stdout("q-0", ROLE_ID, "peer")],
+        );
+        assert_eq!(
+            blockers_of(&topology, "q-0"),
+            ["quorum: 0 of 1 member would remain; a quorum needs 1"]
+        );
     }
 
     #[test]
     fn roles_are_read_from_labels() {
-        assert_eq!(labelled("kubeblocks.io/role", "leader"), Known::Value(Role::Primary));
+        assert_eq!(
+            labelled("kubeblocks.io/role", "leader"),
+            Known::Value(Role::Primary)
+        );
         assert_eq!(labelled("role", "Slave"), Known::Value(Role::Replica));
-        assert_eq!(labelled("role", "learner"), Known::unknown("label role=learner is not a known role"));
+        assert_eq!(
+            labelled("role", "learner"),
+            Known::unknown("label role=learner is not a known role")
+        );
         assert_eq!(role(&Pod::default()), Known::unknown("no role label"));
     }
 

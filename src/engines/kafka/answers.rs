@@ -24,7 +24,13 @@ const SCRIPT: &str = concat!(
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
-    [TOPICS, VOTERS].map(|id| Probe { id, container: container.clone(), argv: probe_argv(SCRIPT, &[id]) }).into()
+    [TOPICS, VOTERS]
+        .map(|id| Probe {
+            id,
+            container: container.clone(),
+            argv: probe_argv(SCRIPT, &[id]),
+        })
+        .into()
 }
 
 /// A partition and its replicas.
@@ -68,7 +74,8 @@ pub(super) struct Voter<'a> {
     pub(super) is_fetching: bool,
 }
 
-/// A controller fetches from the leader several times per second. It counts as down after this long without a fetch.
+/// A controller fetches from the leader several times per second. It counts as down after this long
+/// without a fetch.
 const FETCH_TIMEOUT_MS: u64 = 10_000;
 
 impl Voter<'_> {
@@ -94,10 +101,25 @@ pub(super) struct Server<'a> {
 impl Server<'_> {
     /// Why its partitions are unknown, if it stores topics that the probe's user may not describe.
     pub(super) fn hidden_topics(&self) -> Option<String> {
-        let listed: BTreeSet<&str> = self.partitions.iter().flatten().map(|partition| partition.topic).collect();
+        let listed: BTreeSet<&str> = self
+            .partitions
+            .iter()
+            .flatten()
+            .map(|partition| partition.topic)
+            .collect();
         let is_hidden = |topic: &&str| !listed.contains(topic) && *topic != "__cluster_metadata";
-        let hidden: Vec<String> = self.stored_topics.lines().filter(is_hidden).map(one_line).collect();
-        (!hidden.is_empty()).then(|| format!("it stores {}, which the login may not describe (ACLs)", few(&hidden)))
+        let hidden: Vec<String> = self
+            .stored_topics
+            .lines()
+            .filter(is_hidden)
+            .map(one_line)
+            .collect();
+        (!hidden.is_empty()).then(|| {
+            format!(
+                "it stores {}, which the login may not describe (ACLs)",
+                few(&hidden)
+            )
+        })
     }
 }
 
@@ -111,16 +133,27 @@ pub(super) struct Details<'a> {
 
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> ProbedPods<'a> {
     let voters = |pod: &Pod| voters(Sections::read(outputs, pod, VOTERS)?.text("voters")?);
-    let mut all = probed::parse(pods, outputs, server).with_details(|pod| Details { voters: voters(pod) });
+    let mut all = probed::parse(pods, outputs, server).with_details(|pod| Details {
+        voters: voters(pod),
+    });
     for probed in all.iter_mut() {
         // Only the other probe shows that a controller responds.
-        if let (Ok(Server { partitions: None, .. }), Err(why)) = (&probed.server, &probed.details.voters) {
+        if let (
+            Ok(Server {
+                partitions: None, ..
+            }),
+            Err(why),
+        ) = (&probed.server, &probed.details.voters)
+        {
             probed.server = Err(why.clone());
         }
     }
     let ids: Vec<u32> = all.servers().map(|server| server.id).collect();
     for probed in all.iter_mut() {
-        if let Some(id) = probed.id().filter(|id| ids.iter().filter(|one| *one == id).count() > 1) {
+        if let Some(id) = probed
+            .id()
+            .filter(|id| ids.iter().filter(|one| *one == id).count() > 1)
+        {
             probed.server = Err(format!("several pods report broker ID {id}"));
         }
     }
@@ -131,7 +164,11 @@ fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, Stri
     let sections = Sections::read(outputs, pod, TOPICS)?;
     let optional = |name| sections.text(name).ok().map(str::trim);
     Ok(Server {
-        id: sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?,
+        id: sections
+            .text("id")?
+            .trim()
+            .parse()
+            .map_err(|_| "its broker ID is unknown")?,
         cluster: optional("cluster"),
         rack: optional("rack"),
         partitions: if optional("roles") == Some("controller") {
@@ -154,8 +191,9 @@ impl<'a> ProbedPod<'a> {
     }
 }
 
-/// Returns a filter for live brokers. After a broker has died, it is listed as in sync and as leader for some seconds. So while any pod does
-/// not respond, only brokers that respond themselves count.
+/// Returns a filter for live brokers. After a broker has died, it is listed as in sync and as
+/// leader for some seconds. So while any pod does not respond, only brokers that respond themselves
+/// count.
 pub(super) fn running_brokers(probed_pods: &ProbedPods<'_>) -> impl Fn(u32) -> bool {
     let ids: Vec<u32> = probed_pods.iter().filter_map(ProbedPod::id).collect();
     let all_responded = ids.len() == probed_pods.len();
@@ -164,11 +202,19 @@ pub(super) fn running_brokers(probed_pods: &ProbedPods<'_>) -> impl Fn(u32) -> b
 
 /// Value of a key in a line with tab-separated cells: `Isr: 2,3,1`.
 fn cell<'a>(line: &'a str, key: &str) -> Option<&'a str> {
-    line.split('\t').find_map(|cell| cell.trim().strip_prefix(key)?.strip_prefix(':').map(str::trim))
+    line.split('\t').find_map(|cell| {
+        cell.trim()
+            .strip_prefix(key)?
+            .strip_prefix(':')
+            .map(str::trim)
+    })
 }
 
 fn ids(text: &str) -> Option<Vec<u32>> {
-    text.split(',').filter(|id| !id.is_empty()).map(|id| id.trim().parse().ok()).collect()
+    text.split(',')
+        .filter(|id| !id.is_empty())
+        .map(|id| id.trim().parse().ok())
+        .collect()
 }
 
 /// Parses the output: one line per topic, followed by one line per partition.
@@ -177,10 +223,15 @@ fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         if let Some(settings) = cell(line, "Configs") {
-            let configured = settings.split(',').find_map(|setting| setting.strip_prefix("min.insync.replicas="));
-            min_in_sync = configured.and_then(|number| number.parse().ok()).unwrap_or(1);
-            let mut throttled =
-                settings.split(',').filter_map(|one| one.split_once(".replication.throttled.replicas="));
+            let configured = settings
+                .split(',')
+                .find_map(|setting| setting.strip_prefix("min.insync.replicas="));
+            min_in_sync = configured
+                .and_then(|number| number.parse().ok())
+                .unwrap_or(1);
+            let mut throttled = settings
+                .split(',')
+                .filter_map(|one| one.split_once(".replication.throttled.replicas="));
             is_throttled = throttled.any(|(_, replicas)| !replicas.is_empty());
             continue;
         }
@@ -191,7 +242,16 @@ fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
             let is_reassigning = ["Adding Replicas", "Removing Replicas"]
                 .iter()
                 .any(|key| cell(line, key).is_some_and(|ids| !ids.is_empty()));
-            Some(Partition { topic, number, has_leader, replicas, in_sync, min_in_sync, is_reassigning, is_throttled })
+            Some(Partition {
+                topic,
+                number,
+                has_leader,
+                replicas,
+                in_sync,
+                min_in_sync,
+                is_reassigning,
+                is_throttled,
+            })
         };
         found.push(partition().ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
     }
@@ -201,18 +261,38 @@ fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
 /// Parses the voters; observers have no vote.
 fn voters<'t>(text: &'t str) -> Result<Vec<Voter<'t>>, String> {
     let lines = text.lines().skip(1).filter(|line| !line.trim().is_empty());
-    let rows: Vec<Vec<&str>> = lines.map(|line| line.trim_end().split('\t').map(str::trim).collect()).collect();
+    let rows: Vec<Vec<&str>> = lines
+        .map(|line| line.trim_end().split('\t').map(str::trim).collect())
+        .collect();
     // The leader reports the current time as that of its last fetch.
-    let now: Option<u64> =
-        rows.iter().filter(|cells| cells.last() == Some(&"Leader")).find_map(|cells| cells.get(4)?.parse().ok());
+    let now: Option<u64> = rows
+        .iter()
+        .filter(|cells| cells.last() == Some(&"Leader"))
+        .find_map(|cells| cells.get(4)?.parse().ok());
     let voter = |cells: &Vec<&'t str>| {
-        let [id, directory, end, _, fetched, .., status] = cells.as_slice() else { return None };
+        let [id, directory, end, _, fetched, .., status] = cells.as_slice() else {
+            return None;
+        };
         // A failed controller keeps its last offset; after an election it has -1.
-        let is_recent = now.zip(fetched.parse::<u64>().ok()).is_none_or(|(now, at)| at + FETCH_TIMEOUT_MS > now);
+        let is_recent = now
+            .zip(fetched.parse::<u64>().ok())
+            .is_none_or(|(now, at)| at + FETCH_TIMEOUT_MS > now);
         let is_fetching = end.parse::<i64>().ok()? >= 0 && is_recent;
-        Some((Voter { id: id.parse().ok()?, directory, is_fetching }, matches!(*status, "Leader" | "Follower")))
+        Some((
+            Voter {
+                id: id.parse().ok()?,
+                directory,
+                is_fetching,
+            },
+            matches!(*status, "Leader" | "Follower"),
+        ))
     };
     let all: Option<Vec<(Voter<'_>, bool)>> = rows.iter().map(voter).collect();
-    let all = all.filter(|all| !all.is_empty()).ok_or("unexpected output: no voters")?;
-    Ok(all.into_iter().filter_map(|(voter, votes)| votes.then_some(voter)).collect())
+    let all = all
+        .filter(|all| !all.is_empty())
+        .ok_or("unexpected output: no voters")?;
+    Ok(all
+        .into_iter()
+        .filter_map(|(voter, votes)| votes.then_some(voter))
+        .collect())
 }

@@ -1,7 +1,8 @@
-//! Kafka in KRaft mode: brokers hold replicas of partitions, controllers form the metadata quorum; many servers are both.
+//! Kafka in KRaft mode: brokers hold replicas of partitions, controllers form the metadata quorum;
+//! many servers are both.
 //!
-//! Two probes per pod (`probe.sh`), in parallel because each starts a JVM. Changes are sent through a remaining broker (`change.sh`).
-//! The recordings in `tests/data/kafka` are from Kafka 3.9.1.
+//! Two probes per pod (`probe.sh`), in parallel because each starts a JVM. Changes are sent through
+//! a remaining broker (`change.sh`). The recordings in `tests/data/kafka` are from Kafka 3.9.1.
 
 mod answers;
 mod assignment;
@@ -12,7 +13,9 @@ mod topology;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, Operations, RemovalMethod, Resync};
+use crate::engine::{
+    AdditionMethod, Engine, FixedSettings, LeaderTransfer, Operations, RemovalMethod, Resync,
+};
 
 /// How a workload is recognised as Kafka.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -36,7 +39,12 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "provisioning",
     ],
     ports: &[[9092, 9093]],
-    variables: &["KAFKA_NODE_ID", "KAFKA_PROCESS_ROLES", "KAFKA_CFG_PROCESS_ROLES", "KAFKA_ADVERTISED_LISTENERS"],
+    variables: &[
+        "KAFKA_NODE_ID",
+        "KAFKA_PROCESS_ROLES",
+        "KAFKA_CFG_PROCESS_ROLES",
+        "KAFKA_ADVERTISED_LISTENERS",
+    ],
 };
 
 /// The entry in `ENGINES`.
@@ -49,13 +57,17 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::BrokerState>>],
     leader_transfer: LeaderTransfer::Manual(
-        "none is needed before a restart: a broker that stops hands over its partitions as fast by itself",
+        "none is needed before a restart: a broker that stops hands over its partitions as fast by \
+         itself",
     ),
     resync: Resync::Planned(crate::engine::rebuild::unless_voter),
     is_verified: true,
     // Only the second probe shows that a controller without a broker responds.
     role_probes: &[answers::TOPICS, answers::VOTERS],
-    operations: Operations { pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)], ..removal::OPERATIONS },
+    operations: Operations {
+        pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)],
+        ..removal::OPERATIONS
+    },
     fixed_settings: FixedSettings::JVM,
     addition: AdditionMethod::by_template_or("kafka-metadata-quorum.sh add-controller"),
     peer_ports: &[9093],

@@ -1,5 +1,5 @@
-//! Removes a broker: moves its partitions to other brokers and removes it from the controller quorum; unregisters it once its pod is
-//! gone.
+//! Removes a broker: moves its partitions to other brokers and removes it from the controller
+//! quorum; unregisters it once its pod is gone.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,11 @@ const TIMEOUT: Timeout = Timeout::seconds(5 * 60);
 /// Maximum length of a reassignment in bytes: it is passed as one command-line argument.
 const MAX_PLAN_BYTES: usize = 100_000;
 
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("tool.sh"), include_str!("change.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("tool.sh"),
+    include_str!("change.sh")
+);
 
 operations! {
     REASSIGN = "kafka.reassign" (Number, Json) => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
@@ -48,31 +52,60 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let rule = "the cluster state must be known";
         Removal::refused(vec![Rule::NotRead.unknown(why).limit(rule)])
     });
-    Removal { supports_throttle: true, ..removal }
+    Removal {
+        supports_throttle: true,
+        ..removal
+    }
 }
 
 /// Plans a removal, or returns why the cluster state is unknown.
 fn plan(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Result<Removal, String> {
-    let own = probed_pods.named(request.name.as_str()).ok_or("pod not found")?;
-    let own = own.server.as_ref().map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
+    let own = probed_pods
+        .named(request.name.as_str())
+        .ok_or("pod not found")?;
+    let own = own
+        .server
+        .as_ref()
+        .map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
     if let Some(why) = own.hidden_topics() {
-        return Err(format!("the partitions of {} are unknown: {why}", request.name));
+        return Err(format!(
+            "the partitions of {} are unknown: {why}",
+            request.name
+        ));
     }
-    let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
+    let remaining = || {
+        probed_pods
+            .iter()
+            .filter(|probed| request.remains(probed.pod))
+    };
     if remaining().any(|probed| probed.id().is_none()) {
         return Err("not all remaining servers report their ID".to_owned());
     }
-    if own.partitions.is_some() && remaining().next().is_some() && remaining().all(|one| one.partitions().is_none()) {
+    if own.partitions.is_some()
+        && remaining().next().is_some()
+        && remaining().all(|one| one.partitions().is_none())
+    {
         let rule = "controllers store no partitions, and serve no clients";
-        let last = Rule::PrimaryKept.permanent("no broker would remain").limit(rule);
+        let last = Rule::PrimaryKept
+            .permanent("no broker would remain")
+            .limit(rule);
         return Ok(Removal::refused(vec![last]));
     }
     // Only a broker can reassign partitions.
-    let can_send = |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
-    let reported = remaining().filter(can_send).find_map(|probed| Some((probed, probed.details.voters.as_ref().ok()?)));
+    let can_send =
+        |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
+    let reported = remaining()
+        .filter(can_send)
+        .find_map(|probed| Some((probed, probed.details.voters.as_ref().ok()?)));
     let (sender, voters) = reported.ok_or("no remaining server reports the cluster state")?;
-    let via = request.remaining_server(&sender.pod.name()).ok_or("the container of the server is unknown")?;
-    let admin = ClusterAdmin { via, name: request.name.as_str(), id: own.id.to_string() };
+    let via = request
+        .remaining_server(&sender.pod.name())
+        .ok_or("the container of the server is unknown")?;
+    let admin = ClusterAdmin {
+        via,
+        name: request.name.as_str(),
+        id: own.id.to_string(),
+    };
     let mut removal = match &own.partitions {
         Some(own_view) => {
             let partitions = sender.partitions().unwrap_or_default();
@@ -82,10 +115,18 @@ fn plan(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Result<Re
         None => Removal::default(),
     };
     if let Some(voter) = voters.iter().find(|voter| voter.id == own.id) {
-        removal.objections.extend(controller_objections(voter, &controllers(voters, probed_pods), request));
+        removal.objections.extend(controller_objections(
+            voter,
+            &controllers(voters, probed_pods),
+            request,
+        ));
         // Other controllers may have failed during the drain.
-        removal.before.push(request.when_safe(remove_controller(&admin, request, voter)));
-        removal.after.insert(0, remove_rejoined_controller(&admin, voter));
+        removal
+            .before
+            .push(request.when_safe(remove_controller(&admin, request, voter)));
+        removal
+            .after
+            .insert(0, remove_rejoined_controller(&admin, voter));
     }
     Ok(removal)
 }
@@ -97,9 +138,15 @@ fn check_all_listed(
     own_view: &[Partition<'_>],
     partitions: &[Partition<'_>],
 ) -> Result<(), String> {
-    let unlisted = |one: &&Partition<'_>| one.is_on(id) && !partitions.iter().any(|other| other.name() == one.name());
+    let unlisted = |one: &&Partition<'_>| {
+        one.is_on(id) && !partitions.iter().any(|other| other.name() == one.name())
+    };
     own_view.iter().find(unlisted).map_or(Ok(()), |partition| {
-        Err(format!("{} has {}, which the remaining brokers do not list", request.name, partition.name()))
+        Err(format!(
+            "{} has {}, which the remaining brokers do not list",
+            request.name,
+            partition.name()
+        ))
     })
 }
 
@@ -111,27 +158,52 @@ fn drain(
     probed_pods: &ProbedPods<'_>,
     partitions: &[Partition<'_>],
 ) -> Removal {
-    let brokers = probed_pods.iter().filter(|probed| request.remains(probed.pod) && probed.partitions().is_some());
+    let brokers = probed_pods
+        .iter()
+        .filter(|probed| request.remains(probed.pod) && probed.partitions().is_some());
     let targets: Vec<u32> = brokers.filter_map(ProbedPod::id).collect();
     let servers = probed_pods.iter().flat_map(|probed| &probed.server);
-    let racks: Racks<'_> = servers.filter_map(|server| Some((server.id, server.rack?))).collect();
-    let mut objections = Vec::from_iter(under_replicated(partitions, &running_brokers(probed_pods)));
-    let moved = assignment::drain_broker(id, &targets, &racks, partitions).unwrap_or_else(|unmovable| {
-        objections.push(too_few_brokers(&unmovable, targets.len()));
-        Vec::new()
-    });
+    let racks: Racks<'_> = servers
+        .filter_map(|server| Some((server.id, server.rack?)))
+        .collect();
+    let mut objections =
+        Vec::from_iter(under_replicated(partitions, &running_brokers(probed_pods)));
+    let moved =
+        assignment::drain_broker(id, &targets, &racks, partitions).unwrap_or_else(|unmovable| {
+            objections.push(too_few_brokers(&unmovable, targets.len()));
+            Vec::new()
+        });
     objections.extend(fewer_racks(&moved, &racks));
     let mut before = Vec::new();
     if !moved.is_empty() {
-        let to = assignment::json(moved.iter().map(|(partition, replicas)| (*partition, replicas.as_slice())));
-        let original = assignment::json(moved.iter().map(|(partition, _)| (*partition, partition.replicas.as_slice())));
+        let to = assignment::json(
+            moved
+                .iter()
+                .map(|(partition, replicas)| (*partition, replicas.as_slice())),
+        );
+        let original = assignment::json(
+            moved
+                .iter()
+                .map(|(partition, _)| (*partition, partition.replicas.as_slice())),
+        );
         objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
-        let removed = probed_pods.iter().filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
+        let removed = probed_pods
+            .iter()
+            .filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
         objections.extend((removed.count() > 1).then(one_per_run));
         objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
-        let reassign = request.when_safe(reassign(admin, request.throttle, moved.len(), &to, &original));
-        before =
-            if request.throttle.is_some() { with_throttle_removal(admin, reassign, &original) } else { vec![reassign] };
+        let reassign = request.when_safe(reassign(
+            admin,
+            request.throttle,
+            moved.len(),
+            &to,
+            &original,
+        ));
+        before = if request.throttle.is_some() {
+            with_throttle_removal(admin, reassign, &original)
+        } else {
+            vec![reassign]
+        };
     }
     Removal {
         objections,
@@ -139,7 +211,8 @@ fn drain(
         still_empty: Some(is_empty(admin)),
         rejoined_when: vec![is_in_sync(admin)],
         after: vec![unregister(admin)],
-        bytes_to_move: (!moved.is_empty()).then(|| Known::unknown("the size of its partitions is unknown")),
+        bytes_to_move: (!moved.is_empty())
+            .then(|| Known::unknown("the size of its partitions is unknown")),
         drains_data: true,
         ..Removal::default()
     }
@@ -147,10 +220,15 @@ fn drain(
 
 /// Returns an objection if the replicas of partitions would be in fewer racks than now.
 fn fewer_racks(moved: &[(&Partition<'_>, Vec<u32>)], racks: &Racks<'_>) -> Option<Objection> {
-    let narrowed = moved.iter().filter(|(one, after)| count_racks(after, racks) < count_racks(&one.replicas, racks));
+    let narrowed = moved
+        .iter()
+        .filter(|(one, after)| count_racks(after, racks) < count_racks(&one.replicas, racks));
     let names: Vec<String> = narrowed.map(|(partition, _)| partition.name()).collect();
     (!names.is_empty()).then(|| {
-        let measured = format!("{} would have replicas in fewer racks (broker.rack)", few(&names));
+        let measured = format!(
+            "{} would have replicas in fewer racks (broker.rack)",
+            few(&names)
+        );
         Rule::Settings
             .permanent(measured)
             .limit("a partition must keep its number of racks")
@@ -159,21 +237,40 @@ fn fewer_racks(moved: &[(&Partition<'_>, Vec<u32>)], racks: &Racks<'_>) -> Optio
 }
 
 /// Returns an objection if partitions are under-replicated or already being reassigned.
-fn under_replicated(partitions: &[Partition<'_>], is_up: &impl Fn(u32) -> bool) -> Option<Objection> {
-    let is_unhealthy = |one: &&Partition<'_>| one.is_reassigning || in_sync(one, is_up).count() < one.replicas.len();
-    let found: Vec<String> = partitions.iter().filter(is_unhealthy).map(Partition::name).collect();
+fn under_replicated(
+    partitions: &[Partition<'_>],
+    is_up: &impl Fn(u32) -> bool,
+) -> Option<Objection> {
+    let is_unhealthy = |one: &&Partition<'_>| {
+        one.is_reassigning || in_sync(one, is_up).count() < one.replicas.len()
+    };
+    let found: Vec<String> = partitions
+        .iter()
+        .filter(is_unhealthy)
+        .map(Partition::name)
+        .collect();
     (!found.is_empty()).then(|| {
         let measured = format!("{} under-replicated or being reassigned", few(&found));
-        Rule::MinReplicas.transient(measured).limit("all replicas of every partition must be in sync")
+        Rule::MinReplicas
+            .transient(measured)
+            .limit("all replicas of every partition must be in sync")
     })
 }
 
 fn throttled_topics(partitions: &[Partition<'_>]) -> Vec<String> {
-    let topics: BTreeSet<&str> = partitions.iter().filter(|one| one.is_throttled).map(|one| one.topic).collect();
-    topics.into_iter().map(crate::engine::answer::one_line).collect()
+    let topics: BTreeSet<&str> = partitions
+        .iter()
+        .filter(|one| one.is_throttled)
+        .map(|one| one.topic)
+        .collect();
+    topics
+        .into_iter()
+        .map(crate::engine::answer::one_line)
+        .collect()
 }
 
-/// Returns an objection if another user has set a throttle: its rate would be overwritten, and then removed.
+/// Returns an objection if another user has set a throttle: its rate would be overwritten, and then
+/// removed.
 fn already_throttled(partitions: &[Partition<'_>]) -> Option<Objection> {
     let topics = throttled_topics(partitions);
     (!topics.is_empty()).then(|| {
@@ -188,9 +285,16 @@ fn already_throttled(partitions: &[Partition<'_>]) -> Option<Objection> {
 fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
     let rule = "each replica of a partition needs its own broker";
     Rule::CopyKept
-        .permanent(format!("{} already on all {} that would remain", few(unmovable), count(left, "broker")))
+        .permanent(format!(
+            "{} already on all {} that would remain",
+            few(unmovable),
+            count(left, "broker")
+        ))
         .limit(rule)
-        .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
+        .hint(
+            "reduce the number of replicas first: `kafka-reassign-partitions` with a shorter \
+             replica list",
+        )
 }
 
 fn too_many_partitions(number: usize) -> Objection {
@@ -202,17 +306,27 @@ fn too_many_partitions(number: usize) -> Objection {
 }
 
 /// Returns the objections against removing a controller from the quorum.
-fn controller_objections(own: &Voter<'_>, voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
+fn controller_objections(
+    own: &Voter<'_>,
+    voters: &Part,
+    request: &RemovalRequest<'_>,
+) -> Vec<Objection> {
     if own.is_static() {
         let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
         let measured = "the controller quorum is static (controller.quorum.voters)";
         let fixed = Rule::QuorumKept.permanent(measured).limit(rule);
-        return vec![fixed.hint("remove it from controller.quorum.voters on every server and restart them")];
+        return vec![
+            fixed.hint("remove it from controller.quorum.voters on every server and restart them"),
+        ];
     }
     let remaining = voters.without(|pod| request.removes(pod)).copies.len();
     if remaining == 0 {
         let rule = "only controllers can change the cluster metadata";
-        return vec![Rule::PrimaryKept.permanent("no controller would remain").limit(rule)];
+        return vec![
+            Rule::PrimaryKept
+                .permanent("no controller would remain")
+                .limit(rule),
+        ];
     }
     check_remaining_voters(voters, request)
 }
@@ -226,69 +340,146 @@ fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
 }
 
 /// Moves the broker's partitions to the remaining brokers.
-fn reassign(admin: &ClusterAdmin<'_>, throttle: Option<u64>, number: usize, to: &str, original: &str) -> Step {
+fn reassign(
+    admin: &ClusterAdmin<'_>,
+    throttle: Option<u64>,
+    number: usize,
+    to: &str,
+    original: &str,
+) -> Step {
     let (name, partitions) = (admin.name, count(number, "partition"));
     let move_to = |plan: &str, description: String| match throttle {
         Some(rate) => {
             let description = format!("{description}, throttled to {}/s", bytes(rate));
-            admin.via.poll(description, admin.operation(&REASSIGN_THROTTLED, &[plan, &rate.to_string()]))
+            admin.via.poll(
+                description,
+                admin.operation(&REASSIGN_THROTTLED, &[plan, &rate.to_string()]),
+            )
         }
-        None => admin.via.poll(description, admin.operation(&REASSIGN, &[plan])),
+        None => admin
+            .via
+            .poll(description, admin.operation(&REASSIGN, &[plan])),
     };
     let move_back = move_to(original, format!("move {partitions} back to {name}"));
     let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
-    let effect = move_to(to, format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"));
+    let effect = move_to(
+        to,
+        format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"),
+    );
     Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
 }
 
-/// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is removed after the reassignment, and by
-/// the undo of a step before it, because the partitions move back with the throttle, too.
+/// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is
+/// removed after the reassignment, and by the undo of a step before it, because the partitions move
+/// back with the throttle, too.
 fn with_throttle_removal(admin: &ClusterAdmin<'_>, reassign: Step, plan: &str) -> Vec<Step> {
-    let unthrottled = WithId::new(&admin.id, BrokerState::Unthrottled).of(admin.name, "no topic is throttled");
+    let unthrottled =
+        WithId::new(&admin.id, BrokerState::Unthrottled).of(admin.name, "no topic is throttled");
     let description = "remove the replication throttle (kafka-reassign-partitions --verify)";
-    let remove = admin.via.poll(description, admin.operation(&REMOVE_THROTTLE, &[plan]));
-    let step = |effect, undo| Step { ensures: vec![unthrottled.clone()], ..Step::idempotent(effect, undo, TIMEOUT) };
-    let check = Effect::Wait { description: "check that no replication throttle is set".to_owned() };
+    let remove = admin
+        .via
+        .poll(description, admin.operation(&REMOVE_THROTTLE, &[plan]));
+    let step = |effect, undo| Step {
+        ensures: vec![unthrottled.clone()],
+        ..Step::idempotent(effect, undo, TIMEOUT)
+    };
+    let check = Effect::Wait {
+        description: "check that no replication throttle is set".to_owned(),
+    };
     vec![
-        step(check, Undo::by(remove.clone(), AppliedWhen::Idempotent, vec![unthrottled.clone()])),
+        step(
+            check,
+            Undo::by(
+                remove.clone(),
+                AppliedWhen::Idempotent,
+                vec![unthrottled.clone()],
+            ),
+        ),
         reassign,
-        step(remove, Undo::NotNeeded { why: "the throttle is only needed while partitions move".to_owned() }),
+        step(
+            remove,
+            Undo::NotNeeded {
+                why: "the throttle is only needed while partitions move".to_owned(),
+            },
+        ),
     ]
 }
 
-/// Removes the server from the controller quorum. Only the server itself can add itself again, by then in another pod.
-fn remove_controller(admin: &ClusterAdmin<'_>, request: &RemovalRequest<'_>, voter: &Voter<'_>) -> Step {
+/// Removes the server from the controller quorum. Only the server itself can add itself again, by
+/// then in another pod.
+fn remove_controller(
+    admin: &ClusterAdmin<'_>,
+    request: &RemovalRequest<'_>,
+    voter: &Voter<'_>,
+) -> Step {
     let name = &request.name;
     let add_controller = Effect::PipeToNewPod {
         from: admin.via.process(NO_INPUT.with(&[])),
         member: name.clone(),
-        container: request.container.clone().unwrap_or_else(|| admin.via.container.clone()),
+        container: request
+            .container
+            .clone()
+            .unwrap_or_else(|| admin.via.container.clone()),
         description: format!("add {name} to the controller quorum again (add-controller)"),
         operation: admin.operation(&ADD_CONTROLLER, &[]),
     };
-    let undo = observed_undo(add_controller, admin.check(BrokerState::Voter, "is in the controller quorum again"));
-    let description = format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)");
+    let undo = observed_undo(
+        add_controller,
+        admin.check(BrokerState::Voter, "is in the controller quorum again"),
+    );
+    let description = format!(
+        "remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)"
+    );
     remove_vote(admin, voter, description, undo)
 }
 
-/// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod is deleted.
+/// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod
+/// is deleted.
 fn remove_rejoined_controller(admin: &ClusterAdmin<'_>, voter: &Voter<'_>) -> Step {
-    let description = format!("make sure that {} has not rejoined the controller quorum", admin.name);
-    let undo = Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() };
-    Step { when: When::UnlessApplied, ..remove_vote(admin, voter, description, undo) }
+    let description = format!(
+        "make sure that {} has not rejoined the controller quorum",
+        admin.name
+    );
+    let undo = Undo::NotNeeded {
+        why: "it only repeats an earlier step".to_owned(),
+    };
+    Step {
+        when: When::UnlessApplied,
+        ..remove_vote(admin, voter, description, undo)
+    }
 }
 
-fn remove_vote(admin: &ClusterAdmin<'_>, voter: &Voter<'_>, description: String, undo: Undo) -> Step {
-    let effect = admin.via.poll(description, admin.operation(&REMOVE_CONTROLLER, &[voter.directory]));
-    Step::observed(effect, admin.check(BrokerState::NotVoter, "is not in the controller quorum"), undo, TIMEOUT)
+fn remove_vote(
+    admin: &ClusterAdmin<'_>,
+    voter: &Voter<'_>,
+    description: String,
+    undo: Undo,
+) -> Step {
+    let effect = admin.via.poll(
+        description,
+        admin.operation(&REMOVE_CONTROLLER, &[voter.directory]),
+    );
+    Step::observed(
+        effect,
+        admin.check(BrokerState::NotVoter, "is not in the controller quorum"),
+        undo,
+        TIMEOUT,
+    )
 }
 
 /// Unregisters the broker. A broker registers itself when it starts.
 fn unregister(admin: &ClusterAdmin<'_>) -> Step {
     let description = format!("unregister {} (kafka-cluster unregister)", admin.name);
-    let effect = admin.via.poll(description, admin.operation(&UNREGISTER, &[]));
-    let undo = Undo::NotNeeded { why: "it registers itself when it starts".to_owned() };
-    Step { ensures: vec![is_empty(admin)], ..Step::idempotent(effect, undo, TIMEOUT) }
+    let effect = admin
+        .via
+        .poll(description, admin.operation(&UNREGISTER, &[]));
+    let undo = Undo::NotNeeded {
+        why: "it registers itself when it starts".to_owned(),
+    };
+    Step {
+        ensures: vec![is_empty(admin)],
+        ..Step::idempotent(effect, undo, TIMEOUT)
+    }
 }
 
 /// The checks of a removal. They are judged by the output of the other brokers.
@@ -304,32 +495,45 @@ pub(super) enum BrokerState {
 
 impl Condition for WithId<BrokerState> {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
-        let Ok(id) = self.id.parse::<u32>() else { return Verdict::broken("invalid broker ID") };
+        let Ok(id) = self.id.parse::<u32>() else {
+            return Verdict::broken("invalid broker ID");
+        };
         let probed_pods = read_pods(answers.pods, answers.outputs);
         let partitions = probed_pods.except(pod).find_map(ProbedPod::partitions);
-        let voters = probed_pods.except(pod).find_map(|probed| probed.details.voters.as_ref().ok());
+        let voters = probed_pods
+            .except(pod)
+            .find_map(|probed| probed.details.voters.as_ref().ok());
         let is_voter = voters.map(|voters| voters.iter().any(|voter| voter.id == id));
         let verdict = match self.condition {
             BrokerState::Empty => partitions.map(|partitions| {
                 let moving = partitions.iter().filter(|one| one.is_reassigning).count();
                 let why = || format!("{} still being reassigned", count(moving, "partition"));
                 let left = partitions.iter().filter(|one| one.is_on(id)).count();
-                none_remaining(left, "partition", &format!("still on {pod}")).and(holds_if(moving == 0, why))
+                none_remaining(left, "partition", &format!("still on {pod}"))
+                    .and(holds_if(moving == 0, why))
             }),
             BrokerState::InSync => partitions.map(|partitions| {
                 let own = partitions.iter().filter(|one| one.is_on(id));
-                let left = own.filter(|one| one.is_reassigning || !one.in_sync.contains(&id)).count();
+                let left = own
+                    .filter(|one| one.is_reassigning || !one.in_sync.contains(&id))
+                    .count();
                 none_remaining(left, "partition", &format!("not in sync on {pod} yet"))
             }),
             BrokerState::Unthrottled => partitions.map(throttled_topics).map(|topics| {
-                holds_if(topics.is_empty(), || format!("the replication of {} is throttled", few(&topics)))
+                holds_if(topics.is_empty(), || {
+                    format!("the replication of {} is throttled", few(&topics))
+                })
             }),
-            BrokerState::NotVoter => {
-                is_voter.map(|is_voter| holds_if(!is_voter, || format!("{pod} is still in the controller quorum")))
-            }
-            BrokerState::Voter => {
-                is_voter.map(|is_voter| holds_if(is_voter, || format!("{pod} is not in the controller quorum yet")))
-            }
+            BrokerState::NotVoter => is_voter.map(|is_voter| {
+                holds_if(!is_voter, || {
+                    format!("{pod} is still in the controller quorum")
+                })
+            }),
+            BrokerState::Voter => is_voter.map(|is_voter| {
+                holds_if(is_voter, || {
+                    format!("{pod} is not in the controller quorum yet")
+                })
+            }),
         };
         verdict.unwrap_or_else(|| Verdict::unknown("no other broker reports the cluster state"))
     }

@@ -33,9 +33,11 @@ pub(super) struct Channel {
     pub(super) behind_seconds: Option<u64>,
     /// The configured delay (`SOURCE_DELAY`), in seconds.
     pub(super) delay_seconds: u64,
-    /// Received GTIDs: on MySQL all since the source was configured, on MariaDB the last one of each domain.
+    /// Received GTIDs: on MySQL all since the source was configured, on MariaDB the last one of
+    /// each domain.
     pub(super) received: Option<String>,
-    /// Whether the replica requests transactions by GTID; otherwise changing its source needs binary log positions.
+    /// Whether the replica requests transactions by GTID; otherwise changing its source needs
+    /// binary log positions.
     pub(super) by_gtid: bool,
     /// The replication filters that are set, such as `Replicate_Ignore_DB=bills`.
     pub(super) filters: Vec<String>,
@@ -49,7 +51,12 @@ impl Channel {
             return None;
         }
         let required = |names: &[&str]| {
-            let missing = || format!("unexpected output: no {} in the replication status", names[0]);
+            let missing = || {
+                format!(
+                    "unexpected output: no {} in the replication status",
+                    names[0]
+                )
+            };
             cell(row, names).map(str::to_owned).ok_or_else(missing)
         };
         let number = |names: &[&str]| cell(row, names).and_then(|text| text.parse::<u64>().ok());
@@ -59,14 +66,20 @@ impl Channel {
             let text = cell(row, &[text]).unwrap_or_default();
             Some(format!(
                 "error {number}: {}",
-                one_line(text.split_once("attempts. Message: ").map_or(text, |(_, cause)| cause))
+                one_line(
+                    text.split_once("attempts. Message: ")
+                        .map_or(text, |(_, cause)| cause)
+                )
             ))
         };
-        let file = cell(row, &["Relay_Source_Log_File", "Relay_Master_Log_File"]).map(str::to_owned);
+        let file =
+            cell(row, &["Relay_Source_Log_File", "Relay_Master_Log_File"]).map(str::to_owned);
         let read = || {
             Ok(Self {
                 name: name.map(str::to_owned),
-                host: cell(row, &["Source_Host", "Master_Host"]).unwrap_or_default().to_owned(),
+                host: cell(row, &["Source_Host", "Master_Host"])
+                    .unwrap_or_default()
+                    .to_owned(),
                 source_uuid: cell(row, &["Source_UUID", "Master_UUID"]).map(str::to_owned),
                 source_id: number(&["Source_Server_Id", "Master_Server_Id"])
                     .and_then(|id| u32::try_from(id).ok())
@@ -76,13 +89,19 @@ impl Channel {
                 receiver_error: error("Last_IO_Errno", "Last_IO_Error"),
                 applier_error: error("Last_SQL_Errno", "Last_SQL_Error"),
                 applied: file.zip(number(&["Exec_Source_Log_Pos", "Exec_Master_Log_Pos"])),
-                is_idle: cell(row, &["Replica_SQL_Running_State", "Slave_SQL_Running_State"])
-                    .is_some_and(|state| state.contains("has read all relay log")),
+                is_idle: cell(
+                    row,
+                    &["Replica_SQL_Running_State", "Slave_SQL_Running_State"],
+                )
+                .is_some_and(|state| state.contains("has read all relay log")),
                 behind_seconds: number(&["Seconds_Behind_Source", "Seconds_Behind_Master"]),
                 delay_seconds: number(&["SQL_Delay"]).unwrap_or_default(),
                 received: cell(row, &["Retrieved_Gtid_Set", "Gtid_IO_Pos"]).map(str::to_owned),
                 by_gtid: cell(row, &["Auto_Position"]) == Some("1")
-                    || matches!(cell(row, &["Using_Gtid"]), Some("Slave_Pos" | "Current_Pos")),
+                    || matches!(
+                        cell(row, &["Using_Gtid"]),
+                        Some("Slave_Pos" | "Current_Pos")
+                    ),
                 filters: filters(row, "Replicate_"),
             })
         };
@@ -99,7 +118,8 @@ impl Channel {
         self.applier_state == "Yes"
     }
 
-    /// Describes the state. The receiver comes first: without it the applier soon has nothing to do.
+    /// Describes the state. The receiver comes first: without it the applier soon has nothing to
+    /// do.
     pub(super) fn state(&self) -> String {
         let state = match (self.receiver_state.as_str(), self.is_applying()) {
             ("Yes", true) => return "receiving".to_owned(),
@@ -107,7 +127,13 @@ impl Channel {
             ("No", _) => "receiver stopped".to_owned(),
             (other, _) => one_line(other).to_lowercase(),
         };
-        let error = if self.is_receiving() { &self.applier_error } else { &self.receiver_error };
-        error.as_ref().map_or(state.clone(), |error| format!("{state}: {error}"))
+        let error = if self.is_receiving() {
+            &self.applier_error
+        } else {
+            &self.receiver_error
+        };
+        error
+            .as_ref()
+            .map_or(state.clone(), |error| format!("{state}: {error}"))
     }
 }

@@ -10,7 +10,10 @@ use super::topology::{main_channel, role};
 use crate::model::{Code, Finding, PodName, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
-pub(super) fn replication_findings(probed_pods: &ProbedPods<'_>, primary: Option<&Server>) -> Vec<Finding> {
+pub(super) fn replication_findings(
+    probed_pods: &ProbedPods<'_>,
+    primary: Option<&Server>,
+) -> Vec<Finding> {
     let circular = circular_replication(probed_pods);
     let pod_findings = |(probed, server): (&ProbedPod<'_>, &Server)| {
         let pod = probed.pod.name();
@@ -23,32 +26,45 @@ pub(super) fn replication_findings(probed_pods: &ProbedPods<'_>, primary: Option
             incomplete_replica(&pod, probed_pods, primary, server),
             detached_from.and_then(|primary| diverged_without_source(&pod, primary, server)),
             main_channel(probed_pods, server).and_then(|channel| replication_broken(&pod, channel)),
-            main_channel(probed_pods, server).and_then(|channel| replay_delayed(&pod, channel.delay_seconds)),
+            main_channel(probed_pods, server)
+                .and_then(|channel| replay_delayed(&pod, channel.delay_seconds)),
             (replica && server.is_writable && circular.is_none()).then(|| writable_replica(&pod)),
             (!replica).then(|| semi_sync_off(&pod, server)).flatten(),
         ];
         found.into_iter().flatten()
     };
     let behind = primary.and_then(|primary| primary_behind(probed_pods, primary));
-    let found = probed_pods.responding().flat_map(pod_findings).chain(behind).chain(circular.clone());
+    let found = probed_pods
+        .responding()
+        .flat_map(pod_findings)
+        .chain(behind)
+        .chain(circular.clone());
     found.chain(server_findings(probed_pods)).collect()
 }
 
-/// A primary that was restored or has started empty. It lacks its own transactions, or most of those of a replica.
+/// A primary that was restored or has started empty. It lacks its own transactions, or most of
+/// those of a replica.
 fn primary_behind(probed_pods: &ProbedPods<'_>, primary: &Server) -> Option<Finding> {
-    let pod = probed_pods.responding().find(|(_, server)| std::ptr::eq(*server, primary))?.0.pod;
+    let pod = probed_pods
+        .responding()
+        .find(|(_, server)| std::ptr::eq(*server, primary))?
+        .0
+        .pod;
     let own = primary.executed_gtids()?;
     probed_pods.responding().find_map(|(probed, replica)| {
         let channel = main_channel(probed_pods, replica)?;
         let extra = replica.executed_gtids()?.difference(&own)?;
         let foreign = extra.clone().without_origin(primary.uuid(), primary.id);
         // A replica that receives can seem ahead because it was probed later.
-        let has_lost_own = foreign != extra && !channel.is_receiving() && channel.receiver_error.is_some();
-        (has_lost_own || foreign.without_origin(replica.uuid(), replica.id).count() > own.count()).then(|| {
-            let predicate = "is the primary with older data than its replica";
-            let evidence = format!("{} also has {extra}", probed.name());
-            Finding::new(Severity::Critical, Code::PrimaryBehind, pod, predicate).evidence(evidence)
-        })
+        let has_lost_own =
+            foreign != extra && !channel.is_receiving() && channel.receiver_error.is_some();
+        (has_lost_own || foreign.without_origin(replica.uuid(), replica.id).count() > own.count())
+            .then(|| {
+                let predicate = "is the primary with older data than its replica";
+                let evidence = format!("{} also has {extra}", probed.name());
+                Finding::new(Severity::Critical, Code::PrimaryBehind, pod, predicate)
+                    .evidence(evidence)
+            })
     })
 }
 
@@ -58,21 +74,28 @@ fn circular_replication(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
         let mut channels = probed.server.iter().flat_map(|server| &server.channels);
         channels.any(|channel| channel.is_receiving() && source(probed_pods, channel).is_some())
     };
-    let (writable, _) =
-        probed_pods.responding().find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
+    let (writable, _) = probed_pods
+        .responding()
+        .find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
     let predicate = "accepts writes, but every member replicates from another one";
     Some(
         Finding::new(Severity::Warning, Code::NoPrimary, writable.pod, predicate)
-            .why("with circular replication, this program does not know which member is the primary")
-            .option("if that is intended, make sure that only one member is writable", None),
+            .why(
+                "with circular replication, this program does not know which member is the primary",
+            )
+            .option(
+                "if that is intended, make sure that only one member is writable",
+                None,
+            ),
     )
 }
 
 /// Returns the findings that do not depend on the kind of replication.
 pub(super) fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let duplicates = probed_pods.responding().filter_map(|(probed, server)| {
-        let other =
-            probed_pods.responding().find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
+        let other = probed_pods
+            .responding()
+            .find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
         (!server.is_galera()).then(|| {
             Finding::new(
                 Severity::Warning,
@@ -87,29 +110,48 @@ pub(super) fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     duplicates.collect()
 }
 
-/// Returns the errant transactions of a replica. The primary's transactions are excluded: it was probed earlier, so the replica
-/// may be ahead.
+/// Returns the errant transactions of a replica. The primary's transactions are excluded: it was
+/// probed earlier, so the replica may be ahead.
 pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<Gtids> {
-    let extra = replica.executed_gtids()?.difference(&primary.executed_gtids()?)?;
-    let both = [Some(extra.without_origin(primary.uuid(), primary.id)), replica.own_missing_from(primary)];
+    let extra = replica
+        .executed_gtids()?
+        .difference(&primary.executed_gtids()?)?;
+    let both = [
+        Some(extra.without_origin(primary.uuid(), primary.id)),
+        replica.own_missing_from(primary),
+    ];
     both.into_iter().flatten().find(|gtids| !gtids.is_empty())
 }
 
-/// While writes go on, a replica that has skipped transactions cannot be told from one that has not reached them yet.
+/// While writes go on, a replica that has skipped transactions cannot be told from one that has not
+/// reached them yet.
 fn incomplete_replica(
     pod: &PodName,
     probed_pods: &ProbedPods<'_>,
     primary: Option<&Server>,
     replica: &Server,
 ) -> Option<Finding> {
-    let finding = |severity, predicate| Finding::new(severity, Code::ReplicaIncomplete, pod, predicate);
+    let finding =
+        |severity, predicate| Finding::new(severity, Code::ReplicaIncomplete, pod, predicate);
     if let Some(gtids) = skipped(probed_pods, replica) {
-        let why = "a replica skips those with its own server_id; it is no copy of the data, and cannot be promoted";
-        return Some(finding(Severity::Critical, "has skipped transactions").evidence(gtids).why(why));
+        let why = "a replica skips those with its own server_id; it is no copy of the data, and \
+                   cannot be promoted";
+        return Some(
+            finding(Severity::Critical, "has skipped transactions")
+                .evidence(gtids)
+                .why(why),
+        );
     }
     let gtids = missing_history(primary?, replica)?;
     let why = "it is still catching up, or has skipped them because they have its own server_id";
-    Some(finding(Severity::Warning, "lacks transactions of an earlier primary").evidence(gtids).why(why))
+    Some(
+        finding(
+            Severity::Warning,
+            "lacks transactions of an earlier primary",
+        )
+        .evidence(gtids)
+        .why(why),
+    )
 }
 
 fn errant_replica(pod: &PodName, primary: &Server, replica: &Server) -> Option<Finding> {
@@ -126,9 +168,12 @@ fn errant_replica(pod: &PodName, primary: &Server, replica: &Server) -> Option<F
     )
 }
 
-/// A detached server, such as a failed primary after a failover, cannot replicate if it has errant transactions.
+/// A detached server, such as a failed primary after a failover, cannot replicate if it has errant
+/// transactions.
 fn diverged_without_source(pod: &PodName, primary: &Server, server: &Server) -> Option<Finding> {
-    let gtids = server.difference(primary).filter(|gtids| !gtids.is_empty())?;
+    let gtids = server
+        .difference(primary)
+        .filter(|gtids| !gtids.is_empty())?;
     let number = match gtids.count() {
         None => "transactions".to_owned(),
         Some(1) => "1 transaction".to_owned(),
@@ -147,11 +192,19 @@ fn diverged_without_source(pod: &PodName, primary: &Server, server: &Server) -> 
 }
 
 fn replication_broken(pod: &PodName, channel: &Channel) -> Option<Finding> {
-    let error = channel.applier_error.as_ref().filter(|_| !channel.is_applying())?;
+    let error = channel
+        .applier_error
+        .as_ref()
+        .filter(|_| !channel.is_applying())?;
     Some(
-        Finding::new(Severity::Critical, Code::ReplicationBroken, pod, "stopped applying transactions")
-            .evidence(error)
-            .why("the lag keeps growing, and its data may differ from the primary's"),
+        Finding::new(
+            Severity::Critical,
+            Code::ReplicationBroken,
+            pod,
+            "stopped applying transactions",
+        )
+        .evidence(error)
+        .why("the lag keeps growing, and its data may differ from the primary's"),
     )
 }
 
@@ -168,13 +221,18 @@ fn replay_delayed(pod: &PodName, seconds: u64) -> Option<Finding> {
 }
 
 fn writable_replica(pod: &PodName) -> Finding {
-    Finding::new(Severity::Warning, Code::ReplicaWritable, pod, "is a writable replica")
-        .evidence("read_only is off")
-        .why("clients that write to it make its data differ from the primary's")
+    Finding::new(
+        Severity::Warning,
+        Code::ReplicaWritable,
+        pod,
+        "is a writable replica",
+    )
+    .evidence("read_only is off")
+    .why("clients that write to it make its data differ from the primary's")
 }
 
-/// Semi-synchronous replication that fell back to asynchronous. Replicas are skipped: they may have it enabled for a later
-/// promotion, and have no replicas of their own.
+/// Semi-synchronous replication that fell back to asynchronous. Replicas are skipped: they may have
+/// it enabled for a later promotion, and have no replicas of their own.
 fn semi_sync_off(pod: &PodName, server: &Server) -> Option<Finding> {
     let fell_back = !semi_sync::is_source_active(server)?;
     (semi_sync::is_on(semi_sync::source_flag(server)) && fell_back).then(|| {
@@ -184,6 +242,9 @@ fn semi_sync_off(pod: &PodName, server: &Server) -> Option<Finding> {
             pod,
             "fell back from semi-synchronous to asynchronous replication",
         )
-        .why("commits are acknowledged before any replica has them, and are lost if this server fails")
+        .why(
+            "commits are acknowledged before any replica has them, and are lost if this server \
+             fails",
+        )
     })
 }

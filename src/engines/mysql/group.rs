@@ -9,14 +9,16 @@ use super::topology::is_caught_up;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
 use crate::model::{
-    Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Subject, Topology, Variant, Workload,
+    Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Subject,
+    Topology, Variant, Workload,
 };
 use crate::phrase::{count, few};
 
 /// State of a member that participates in the group.
 const ONLINE: &str = "ONLINE";
 
-/// State of a member that the others lost contact with: it counts for the majority until it is expelled.
+/// State of a member that the others lost contact with: it counts for the majority until it is
+/// expelled.
 const UNREACHABLE: &str = "UNREACHABLE";
 
 /// Why the members of the group are unknown.
@@ -24,7 +26,10 @@ const NO_MAJORITY: &str = "no member reaches a majority of the group";
 
 /// Builds the topology from the members' views.
 pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
-    let primaries: Vec<_> = probed_pods.responding().filter(|(_, server)| role(server) == Role::Primary).collect();
+    let primaries: Vec<_> = probed_pods
+        .responding()
+        .filter(|(_, server)| role(server) == Role::Primary)
+        .collect();
     let primary = match primaries.as_slice() {
         [(_, server)] => Some(*server),
         [] | [_, ..] => None,
@@ -45,9 +50,13 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
         listed_hosts: Vec::new(),
         upstream: None,
         title: Some("MySQL, Group Replication".to_owned()),
-        cluster: best_view(probed_pods).map(|rows| format!("group of {}", count(rows.len(), "member"))),
+        cluster: best_view(probed_pods)
+            .map(|rows| format!("group of {}", count(rows.len(), "member"))),
         parts: Vec::new(),
-        objections: probed_pods.iter().flat_map(|one| objections(probed_pods, one)).collect(),
+        objections: probed_pods
+            .iter()
+            .flat_map(|one| objections(probed_pods, one))
+            .collect(),
         findings: cluster_findings(workload, probed_pods)
             .into_iter()
             .chain(group_behind(probed_pods))
@@ -56,10 +65,17 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
     }
 }
 
-/// Returns the role of a member, as it reports it. Without a majority nothing commits, whatever role it reports.
+/// Returns the role of a member, as it reports it. Without a majority nothing commits, whatever
+/// role it reports.
 pub(super) fn role(server: &Server) -> Role {
-    let standalone = if server.is_writable { Role::Primary } else { Role::Detached };
-    let Some(row) = server.own_row() else { return standalone };
+    let standalone = if server.is_writable {
+        Role::Primary
+    } else {
+        Role::Detached
+    };
+    let Some(row) = server.own_row() else {
+        return standalone;
+    };
     if !has_majority(server) {
         return Role::Detached;
     }
@@ -84,20 +100,33 @@ pub(super) fn is_electable(server: &Server) -> bool {
 
 /// Whether a member reaches the majority of its group.
 fn has_majority(server: &Server) -> bool {
-    let reachable = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
+    let reachable = server
+        .group
+        .iter()
+        .filter(|row| row.state != UNREACHABLE)
+        .count();
     is_majority(reachable, server.group.len())
 }
 
 fn member(probed: &ProbedPod<'_>, server: &Server, primary: Option<&Server>) -> Member {
     let role = role(server);
     let state = server.own_row().map(|row| row.state.to_lowercase());
-    let state = if has_majority(server) { state } else { Some(describe_minority(server)) };
+    let state = if has_majority(server) {
+        state
+    } else {
+        Some(describe_minority(server))
+    };
     let mut member = Member {
         role: Known::Value(role),
-        position: server.executed_gtids().map(|history| history.to_string()).filter(|position| !position.is_empty()),
+        position: server
+            .executed_gtids()
+            .map(|history| history.to_string())
+            .filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
         data_directory: server.variable("datadir").map(str::to_owned),
-        system_id: server.variable("group_replication_group_name").map(str::to_owned),
+        system_id: server
+            .variable("group_replication_group_name")
+            .map(str::to_owned),
         replication: state,
         ..Member::unknown(probed.pod.name(), "")
     };
@@ -110,16 +139,23 @@ fn member(probed: &ProbedPod<'_>, server: &Server, primary: Option<&Server>) -> 
 }
 
 fn describe_minority(server: &Server) -> String {
-    let reachable = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
+    let reachable = server
+        .group
+        .iter()
+        .filter(|row| row.state != UNREACHABLE)
+        .count();
     format!("sees {reachable} of {}", server.group.len())
 }
 
-/// Returns the lag. Members have separate binary logs, so bytes are known only when nothing is missing.
+/// Returns the lag. Members have separate binary logs, so bytes are known only when nothing is
+/// missing.
 fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
     let all = primary.map(|primary| is_caught_up(primary, server));
     let why = match all {
         Some(Some(true)) => return Lag::NONE,
-        Some(Some(false)) if online => "transactions are queued; Group Replication does not report their size",
+        Some(Some(false)) if online => {
+            "transactions are queued; Group Replication does not report their size"
+        }
         Some(Some(false)) => "recovering",
         Some(None) => "GTIDs are not enabled",
         None => "no primary",
@@ -131,7 +167,9 @@ fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
 fn best_view<'s>(probed_pods: &'s ProbedPods<'_>) -> Option<&'s [GroupRow]> {
     let views = probed_pods.responding().map(|(_, server)| server);
     let participating = views.filter(|server| role(server) != Role::Detached);
-    participating.map(|server| server.group.as_slice()).max_by_key(|rows| rows.len())
+    participating
+        .map(|server| server.group.as_slice())
+        .max_by_key(|rows| rows.len())
 }
 
 /// Finds the row of a pod in a view, by its UUID or, if that is unknown, by its host.
@@ -145,13 +183,18 @@ fn row_of<'r>(rows: &'r [GroupRow], probed: &ProbedPod<'_>) -> Option<&'r GroupR
 }
 
 fn members_without_pod(probed_pods: &ProbedPods<'_>) -> Known<Vec<String>> {
-    let Some(rows) = best_view(probed_pods) else { return Known::unknown(NO_MAJORITY) };
-    let unknown = rows.iter().filter(|row| !probed_pods.iter().any(|one| row_of(rows, one) == Some(row)));
+    let Some(rows) = best_view(probed_pods) else {
+        return Known::unknown(NO_MAJORITY);
+    };
+    let unknown = rows
+        .iter()
+        .filter(|row| !probed_pods.iter().any(|one| row_of(rows, one) == Some(row)));
     let hosts: BTreeSet<String> = unknown.map(|row| one_line(&row.host)).collect();
     Known::Value(hosts.into_iter().collect())
 }
 
-/// Returns the blockers for stopping a member: the others must be a majority of the group, and all online.
+/// Returns the blockers for stopping a member: the others must be a majority of the group, and all
+/// online.
 pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -> Vec<Objection> {
     let Some(rows) = best_view(probed_pods) else {
         return vec![Rule::Quorum.unknown(NO_MAJORITY).about(target.pod.name())];
@@ -161,48 +204,78 @@ pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -
     let not_online: Vec<_> = remaining().filter(|row| row.state != ONLINE).collect();
     let online = remaining().count() - not_online.len();
     let mut found = Vec::new();
-    let is_apart =
-        |(probed, server): &(&ProbedPod<'_>, &Server)| role(server) == Role::Peer && row_of(rows, probed).is_none();
+    let is_apart = |(probed, server): &(&ProbedPod<'_>, &Server)| {
+        role(server) == Role::Peer && row_of(rows, probed).is_none()
+    };
     if let Some((probed, _)) = probed_pods.responding().find(is_apart) {
-        found.push(Rule::Clusters.transient(format!("{} accepts writes in another group", probed.name())));
+        found.push(
+            Rule::Clusters.transient(format!("{} accepts writes in another group", probed.name())),
+        );
     }
     if let Some(row) = not_online.first() {
         let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
         found.push(Rule::Quorum.transient(why));
     }
     if own.is_some() && !is_majority(online, rows.len() - 1) {
-        let why = format!("{online} of {} would remain online, which is no majority", rows.len() - 1);
+        let why = format!(
+            "{online} of {} would remain online, which is no majority",
+            rows.len() - 1
+        );
         found.push(Rule::Quorum.transient(why));
     }
-    found.into_iter().map(|one| one.about(target.pod.name())).collect()
+    found
+        .into_iter()
+        .map(|one| one.about(target.pod.name()))
+        .collect()
 }
 
-/// A group that was bootstrapped from a member with older data: a server outside has transactions of the group that it lacks.
+/// A group that was bootstrapped from a member with older data: a server outside has transactions
+/// of the group that it lacks.
 fn group_behind(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
-    let (writer, group) =
-        probed_pods.responding().find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
-    probed_pods.responding().filter(|(_, server)| role(server) == Role::Detached).find_map(|(probed, server)| {
-        let extra = server.difference(group)?.without_origin(server.uuid(), server.id);
-        let other = probed.name();
-        let predicate = "is the primary with older data than a member outside the group";
-        let evidence = format!("{other} also has {extra}");
-        (!extra.is_empty())
-            .then(|| Finding::new(Severity::Critical, Code::PrimaryBehind, writer.pod, predicate).evidence(evidence))
-    })
+    let (writer, group) = probed_pods
+        .responding()
+        .find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
+    probed_pods
+        .responding()
+        .filter(|(_, server)| role(server) == Role::Detached)
+        .find_map(|(probed, server)| {
+            let extra = server
+                .difference(group)?
+                .without_origin(server.uuid(), server.id);
+            let other = probed.name();
+            let predicate = "is the primary with older data than a member outside the group";
+            let evidence = format!("{other} also has {extra}");
+            (!extra.is_empty()).then(|| {
+                Finding::new(
+                    Severity::Critical,
+                    Code::PrimaryBehind,
+                    writer.pod,
+                    predicate,
+                )
+                .evidence(evidence)
+            })
+        })
 }
 
 /// Returns the findings about the group.
 fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let rows = best_view(probed_pods).unwrap_or_default();
     let down = rows.iter().filter(|row| row.state != ONLINE).map(|row| {
-        let named = probed_pods.iter().find(|one| row_of(rows, one) == Some(row));
+        let named = probed_pods
+            .iter()
+            .find(|one| row_of(rows, one) == Some(row));
         let name = named.map_or_else(|| one_line(&row.host), |one| one.name().to_owned());
         let (severity, code) = match row.state.as_str() {
             "RECOVERING" => (Severity::Note, Code::MembersChanging),
             _ => (Severity::Warning, Code::MemberDown),
         };
-        Finding::new(severity, code, Subject::Pod(name.into()), format!("is {} in its group", row.state.to_lowercase()))
-            .why("it counts for the majority but does not participate")
+        Finding::new(
+            severity,
+            code,
+            Subject::Pod(name.into()),
+            format!("is {} in its group", row.state.to_lowercase()),
+        )
+        .why("it counts for the majority but does not participate")
     });
     let lost: Vec<_> = probed_pods
         .responding()
@@ -214,7 +287,10 @@ fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Fi
             Severity::Critical,
             Code::MemberNotServing,
             workload.database_subject(),
-            format!("the group of {} has no majority", workload.database_display()),
+            format!(
+                "the group of {} has no majority",
+                workload.database_display()
+            ),
         )
         .evidence(few(&lost))
         .variant(Variant::NoMajority)

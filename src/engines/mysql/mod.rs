@@ -1,9 +1,10 @@
 //! MySQL and MariaDB: GTID replication, Group Replication and Galera Cluster.
 //!
-//! One probe per pod: the server's own client prints a few tables (`client.sh`, `probe.sh`). Both engines use it; the answer
-//! decides the product, and whether the server belongs to a group or to a Galera cluster. Otherwise a server with a
-//! replication channel is a replica, whatever its `read_only`, and a writable one without a channel is a primary.
-//! `tests/data/mysql` and `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
+//! One probe per pod: the server's own client prints a few tables (`client.sh`, `probe.sh`). Both
+//! engines use it; the answer decides the product, and whether the server belongs to a group or to
+//! a Galera cluster. Otherwise a server with a replication channel is a replica, whatever its
+//! `read_only`, and a writable one without a channel is a primary. `tests/data/mysql` and
+//! `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
 
 mod channel;
 mod completeness;
@@ -30,15 +31,19 @@ use crate::engine::condition::judge;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod,
-    Restart, Resync,
+    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations,
+    Promoter, RemovalMethod, Restart, Resync,
 };
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
 use server::Server;
 
 /// The script of `exec`.
-const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("console.sh")];
+const CONSOLE: &[&str] = &[
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("console.sh"),
+];
 
 /// MySQL and Percona Server.
 pub(super) const MYSQL: Engine = Engine {
@@ -49,12 +54,16 @@ pub(super) const MYSQL: Engine = Engine {
     probes: |_, _, container| vec![server::probe(container)],
     read,
     removal: RemovalMethod::Steps(removal::removal),
-    conditions: &[judge::<removal::RemovalCheck>, judge::<promotion::PromotionCheck>],
+    conditions: &[
+        judge::<removal::RemovalCheck>,
+        judge::<promotion::PromotionCheck>,
+    ],
     resync: Resync::Verified(rebuild::rebuild),
     restart: Restart {
         // Listing the tables by storage engine opens all their files.
         note: Some(
-            "a restart EMPTIES tables with ENGINE=MEMORY, which can stop replication, and reverts SET GLOBAL, also of read_only",
+            "a restart EMPTIES tables with ENGINE=MEMORY, which can stop replication, and reverts \
+             SET GLOBAL, also of read_only",
         ),
         ..Restart::PLAIN
     },
@@ -62,22 +71,44 @@ pub(super) const MYSQL: Engine = Engine {
         measure_data_loss: promotion::measure_data_loss,
         repair: promotion::repair,
         why_primary_stays: promotion::why_primary_stays,
-        // A position belongs to one binary log, and MariaDB uses the GTIDs of lost transactions again: the `server_id` stays with the pod.
+        // A position belongs to one binary log, and MariaDB uses the GTIDs of lost transactions
+        // again: the `server_id` stays with the pod.
         rejoins_after_exchange: false,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
-        manager: FailoverManager { is_active: promotion::is_group, ..FailoverManager::NONE },
+        manager: FailoverManager {
+            is_active: promotion::is_group,
+            ..FailoverManager::NONE
+        },
         ..Promoter::new(promotion::promotion, 3306)
     }),
     recovery: recovery::recovery,
     role_probes: &[server::ID],
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
-    without_free_text: |id, text| (id == server::ID).then(|| result_tables::without_error_texts(text)),
-    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
-    copies: Copies { follow_empty: FollowEmpty::FirstPeer, ..Copies::USUAL },
-    fixed_settings: FixedSettings { memory: "innodb_buffer_pool_size", cpu: "its I/O and replication threads" },
-    addition: AdditionMethod { risk: Some("may start a second primary"), ..AdditionMethod::BY_TEMPLATE },
+    without_free_text: |id, text| {
+        (id == server::ID).then(|| result_tables::without_error_texts(text))
+    },
+    operations: Operations {
+        pipes: operations::PIPES,
+        cleanups: operations::CLEANUPS,
+        ..operations::OPERATIONS
+    },
+    copies: Copies {
+        follow_empty: FollowEmpty::FirstPeer,
+        ..Copies::USUAL
+    },
+    fixed_settings: FixedSettings {
+        memory: "innodb_buffer_pool_size",
+        cpu: "its I/O and replication threads",
+    },
+    addition: AdditionMethod {
+        risk: Some("may start a second primary"),
+        ..AdditionMethod::BY_TEMPLATE
+    },
     peer_ports: &[3306, 4444, 4567, 4568, 33061],
-    log_files: Some("/var/log/mysql/error.log /var/log/mysqld.log /var/lib/mysql/*.err /var/lib/mysql/*error.log"),
+    log_files: Some(
+        "/var/log/mysql/error.log /var/log/mysqld.log /var/lib/mysql/*.err \
+         /var/lib/mysql/*error.log",
+    ),
     ..Engine::UNKNOWN
 };
 
@@ -86,7 +117,10 @@ pub(super) const MARIADB: Engine = Engine {
     name: "mariadb",
     title: "MariaDB",
     recognition: &recognise::MARIADB,
-    copies: Copies { accept_privileged_writes: true, ..MYSQL.copies },
+    copies: Copies {
+        accept_privileged_writes: true,
+        ..MYSQL.copies
+    },
     // It uses those of MySQL.
     operations: Operations::NONE,
     ..MYSQL
@@ -98,12 +132,23 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         galera::topology(workload, &probed_pods)
     } else if probed_pods.servers().any(Server::is_group_member) {
         let mut topology = group::topology(workload, &probed_pods);
-        topology.objections.extend(unresponsive_peers(&topology.members, outputs));
+        topology
+            .objections
+            .extend(unresponsive_peers(&topology.members, outputs));
         topology
     } else {
         probed_pods.compare_primaries(topology::topology(&probed_pods), Server::unshared)
     };
-    let product = |server: &Server| if server.is_mariadb() { MARIADB.title } else { MYSQL.title }.to_owned();
-    topology.title = topology.title.or_else(|| probed_pods.servers().next().map(product));
+    let product = |server: &Server| {
+        if server.is_mariadb() {
+            MARIADB.title
+        } else {
+            MYSQL.title
+        }
+        .to_owned()
+    };
+    topology.title = topology
+        .title
+        .or_else(|| probed_pods.servers().next().map(product));
     topology
 }

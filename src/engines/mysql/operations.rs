@@ -98,7 +98,10 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
 pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
-    change_argv(&[CLIENT, include_str!("statements.sh"), text].concat(), args)
+    change_argv(
+        &[CLIENT, include_str!("statements.sh"), text].concat(),
+        args,
+    )
 }
 
 fn in_group(text: &str) -> Vec<String> {
@@ -107,21 +110,42 @@ fn in_group(text: &str) -> Vec<String> {
 
 /// The script of a helper pod that works on a data directory.
 fn on_volume(text: &str, args: &[&str]) -> Vec<String> {
-    change_argv(&[include_str!("recovery/data-directory.sh"), text].concat(), args)
+    change_argv(
+        &[include_str!("recovery/data-directory.sh"), text].concat(),
+        args,
+    )
 }
 
 fn with_start_position(text: &str) -> Vec<String> {
-    script(&[include_str!("promotion/start-position.sh"), text].concat(), &[])
+    script(
+        &[include_str!("promotion/start-position.sh"), text].concat(),
+        &[],
+    )
 }
 
-/// The script of a helper pod that fills an empty volume, and then configures its server to start read-only.
+/// The script of a helper pod that fills an empty volume, and then configures its server to start
+/// read-only.
 fn clone(start_read_only: &str, args: &[&str]) -> Vec<String> {
-    change_argv(&[CLIENT, include_str!("clone.sh"), start_read_only].concat(), &[&[HELPER_INPUT], args].concat())
+    change_argv(
+        &[CLIENT, include_str!("clone.sh"), start_read_only].concat(),
+        &[&[HELPER_INPUT], args].concat(),
+    )
 }
 
 /// The script of a helper pod that runs `measure` on the data directory which its input names.
 fn limit_data_loss(measure: &str, args: &[&str]) -> Vec<String> {
-    let start = format!("wait_for_input {HELPER_INPUT}\ndir=$(cut -d ' ' -f 3- {HELPER_INPUT})\nmeasure() {{\n");
+    let start = format!(
+        "wait_for_input {HELPER_INPUT}\ndir=$(cut -d ' ' -f 3- {HELPER_INPUT})\nmeasure() {{\n"
+    );
     let end = "}\nmeasured=$(measure \"$1\" \"$2\" \"$dir\")\n";
-    change_argv(&[&start, measure, end, include_str!("promotion/limit-data-loss.sh")].concat(), args)
+    change_argv(
+        &[
+            &start,
+            measure,
+            end,
+            include_str!("promotion/limit-data-loss.sh"),
+        ]
+        .concat(),
+        args,
+    )
 }

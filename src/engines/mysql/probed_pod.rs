@@ -21,21 +21,32 @@ impl ProbedPod<'_> {
     }
 }
 
-/// Returns the member that a channel replicates from. Its configured host may be a Service; the UUID and the `server_id` are
-/// those of the server that answered there last.
-pub(super) fn source<'s, 'a>(probed_pods: &'s ProbedPods<'a>, channel: &Channel) -> Option<&'s ProbedPod<'a>> {
+/// Returns the member that a channel replicates from. Its configured host may be a Service; the
+/// UUID and the `server_id` are those of the server that answered there last.
+pub(super) fn source<'s, 'a>(
+    probed_pods: &'s ProbedPods<'a>,
+    channel: &Channel,
+) -> Option<&'s ProbedPod<'a>> {
     let uuid = channel.source_uuid.as_deref();
     probed_pods
         .find_unique(|probed| probed.is_host(&channel.host))
-        .or_else(|| probed_pods.find_unique(|one| uuid.is_some() && one.server().and_then(Server::uuid) == uuid))
+        .or_else(|| {
+            probed_pods
+                .find_unique(|one| uuid.is_some() && one.server().and_then(Server::uuid) == uuid)
+        })
         // Unrelated servers often have the same `server_id`, but only MariaDB has no UUID.
         .or_else(|| {
-            probed_pods.find_unique(|one| uuid.is_none() && channel.source_id.is_some_and(|id| one.has_server_id(id)))
+            probed_pods.find_unique(|one| {
+                uuid.is_none() && channel.source_id.is_some_and(|id| one.has_server_id(id))
+            })
         })
 }
 
 /// Finds the pod of a registered replica.
-pub(super) fn member<'s, 'a>(probed_pods: &'s ProbedPods<'a>, row: &RegisteredReplica) -> Option<&'s ProbedPod<'a>> {
+pub(super) fn member<'s, 'a>(
+    probed_pods: &'s ProbedPods<'a>,
+    row: &RegisteredReplica,
+) -> Option<&'s ProbedPod<'a>> {
     let host = row.host.as_deref().unwrap_or_default();
     probed_pods
         .find_unique(|probed| probed.has_server_id(row.id))

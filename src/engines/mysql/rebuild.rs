@@ -1,4 +1,5 @@
-//! A member on new volumes: a helper pod loads a dump of the primary, and then the member replicates from there.
+//! A member on new volumes: a helper pod loads a dump of the primary, and then the member
+//! replicates from there.
 
 use super::operations;
 use super::probed_pod::ProbedPods;
@@ -10,14 +11,20 @@ use crate::model::Authority;
 /// Plans the rebuild of a member. In a group, its template must make it join.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     if let Some(seed) = seed_galera(answers, request) {
-        return Rebuild { clone: Some(seed), ..Rebuild::default() };
+        return Rebuild {
+            clone: Some(seed),
+            ..Rebuild::default()
+        };
     }
     if answers.topology.is_peer_cluster() || answers.topology.has_failover_manager() {
-        return Rebuild::by_template("starts a new, writable database unless its template makes it join the others");
+        return Rebuild::by_template(
+            "starts a new, writable database unless its template makes it join the others",
+        );
     }
     clone(answers, &answers.parse(Server::read), request).unwrap_or_else(|why| {
         Rebuild::by_template(&format!(
-            "starts a new, writable database unless its template clones the primary; a helper pod cannot, because {why}"
+            "starts a new, writable database unless its template clones the primary; a helper pod \
+             cannot, because {why}"
         ))
     })
 }
@@ -30,9 +37,13 @@ fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Opti
             .answer_of(&member.pod.name)
             .is_ok_and(|server| server.is_galera() && super::galera::is_serving(server))
     };
-    let description = "make the new volume that of an empty member of the cluster, in a helper pod".to_owned();
+    let description =
+        "make the new volume that of an empty member of the cluster, in a helper pod".to_owned();
     let input = Some(steps::helper_input(request.servers.iter().find(serves)?));
-    Some(Rejoin { input, ..Rejoin::alone(description, operations::SEED_GALERA.with(&[])) })
+    Some(Rejoin {
+        input,
+        ..Rejoin::alone(description, operations::SEED_GALERA.with(&[]))
+    })
 }
 
 /// Plans the dump, or returns why none is possible.
@@ -42,25 +53,60 @@ fn clone(
     request: &RebuildRequest<'_>,
 ) -> Result<Rebuild, &'static str> {
     let name = request.name;
-    let responding =
-        || request.servers.iter().filter_map(|member| Some((member, probed_pods.answer_of(&member.pod.name).ok()?)));
-    let is_primary = |member: &MemberServer| answers.topology.primaries().any(|one| one.pod == member.name());
-    let (primary, server) = responding().find(|(member, _)| is_primary(member)).ok_or("no primary responds")?;
-    let (host, port) =
-        (primary.host.as_deref().ok_or("the primary has no DNS name")?, server.variable("port").unwrap_or("3306"));
+    let responding = || {
+        request
+            .servers
+            .iter()
+            .filter_map(|member| Some((member, probed_pods.answer_of(&member.pod.name).ok()?)))
+    };
+    let is_primary = |member: &MemberServer| {
+        answers
+            .topology
+            .primaries()
+            .any(|one| one.pod == member.name())
+    };
+    let (primary, server) = responding()
+        .find(|(member, _)| is_primary(member))
+        .ok_or("no primary responds")?;
+    let (host, port) = (
+        primary
+            .host
+            .as_deref()
+            .ok_or("the primary has no DNS name")?,
+        server.variable("port").unwrap_or("3306"),
+    );
     if !server.is_on("log_bin") {
         return Err("the primary has no binary log");
     }
     let directory = server.variable("datadir").unwrap_or_default();
-    let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
-    let is_on_pvc = |volume: &String| request.workload.claim_templates.iter().any(|template| template.name == *volume);
+    let mut mounts = request
+        .workload
+        .template
+        .containers
+        .iter()
+        .flat_map(|container| &container.mounts);
+    let is_on_pvc = |volume: &String| {
+        request
+            .workload
+            .claim_templates
+            .iter()
+            .any(|template| template.name == *volume)
+    };
     mounts
         .find(|(volume, path)| is_on_pvc(volume) && directory.starts_with(path))
         .ok_or("its data directory is unknown")?;
 
-    // Only replicas have the credentials. Without another one they are saved on the primary, as a failover does.
-    let replicas = || responding().filter(|(_, server)| server.channels.len() == 1).map(|(member, _)| member);
-    let (before, credentials, last) = match (replicas().find(|member| member.name() != *name), replicas().next()) {
+    // Only replicas have the credentials. Without another one they are saved on the primary, as a
+    // failover does.
+    let replicas = || {
+        responding()
+            .filter(|(_, server)| server.channels.len() == 1)
+            .map(|(member, _)| member)
+    };
+    let (before, credentials, last) = match (
+        replicas().find(|member| member.name() != *name),
+        replicas().next(),
+    ) {
         (Some(other), _) => (None, steps::credentials(other), None),
         (None, own) => (
             own.map(|own| steps::save_credentials(own, primary, name.as_str())),
@@ -68,15 +114,20 @@ fn clone(
             Some(steps::delete_saved_credentials(primary)),
         ),
     };
-    // A template that sets the roles also decides whether a replica is read-only, and its start scripts may write.
-    let is_writable = matches!(answers.topology.authority, Authority::Template(_)) || !server.can_persist_read_only();
+    // A template that sets the roles also decides whether a replica is read-only, and its start
+    // scripts may write.
+    let is_writable = matches!(answers.topology.authority, Authority::Template(_))
+        || !server.can_persist_read_only();
     let operation = match (server.is_mariadb(), is_writable) {
         (true, _) => operations::CLONE_MARIADB,
         (false, true) => operations::CLONE_WRITABLE,
         (false, false) => operations::CLONE,
     };
     let clone = Rejoin {
-        description: format!("load a dump of {} onto the new volume in a helper pod", primary.pod.name),
+        description: format!(
+            "load a dump of {} onto the new volume in a helper pod",
+            primary.pod.name
+        ),
         operation: operation.with(&[host, port]),
         input: Some(steps::helper_input(primary)),
         port: port.parse().ok(),
@@ -86,7 +137,12 @@ fn clone(
         after: Vec::new(),
     };
     let attach = steps::attach_new_pod((name, &primary.container), credentials, primary, server);
-    let note = replicas().next().is_none().then(|| format!("unless a failover has saved the credentials of a replica, {name} replicates as the user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"));
+    let note = replicas().next().is_none().then(|| {
+        format!(
+            "unless a failover has saved the credentials of a replica, {name} replicates as the \
+             user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"
+        )
+    });
     Ok(Rebuild {
         note,
         before: Vec::from_iter(before),

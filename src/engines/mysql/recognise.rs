@@ -46,14 +46,26 @@ pub(super) const MYSQL: Fingerprint = Fingerprint {
     images: &["mysql", "percona"],
     sidecars: SIDECAR_WORDS,
     ports: &[[3306, 33060], [3306, 33061]],
-    variables: &["MYSQL_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD_FILE", "MYSQL_RANDOM_ROOT_PASSWORD"],
+    variables: &[
+        "MYSQL_ROOT_PASSWORD",
+        "MYSQL_ROOT_PASSWORD_FILE",
+        "MYSQL_RANDOM_ROOT_PASSWORD",
+    ],
 };
 
-/// The fingerprint of MariaDB. With another image, the ports of Galera do not decide: the server's answer does.
+/// The fingerprint of MariaDB. With another image, the ports of Galera do not decide: the server's
+/// answer does.
 pub(super) const MARIADB: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("mariadb")), ("app.kubernetes.io/name", Some("mariadb-galera"))],
+    labels: &[
+        ("app.kubernetes.io/name", Some("mariadb")),
+        ("app.kubernetes.io/name", Some("mariadb-galera")),
+    ],
     images: &["mariadb"],
     sidecars: SIDECAR_WORDS,
     ports: &[[3306, 4567]],
-    variables: &["MARIADB_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD_FILE", "MARIADB_GALERA_CLUSTER_NAME"],
+    variables: &[
+        "MARIADB_ROOT_PASSWORD",
+        "MARIADB_ROOT_PASSWORD_FILE",
+        "MARIADB_GALERA_CLUSTER_NAME",
+    ],
 };

@@ -1,8 +1,10 @@
-//! Removal of a member: nothing may replicate from it, and the remaining members must keep quorum and notice the removal.
+//! Removal of a member: nothing may replicate from it, and the remaining members must keep quorum
+//! and notice the removal.
 //!
-//! A server that is stopped cleanly leaves its group or cluster by itself, so there are no steps before its pod is deleted.
-//! The source of a removed replica may list it for a long time. The plan does not wait for that: the source retains no binary log
-//! for it, and accepts it again if it returns.
+//! A server that is stopped cleanly leaves its group or cluster by itself, so there are no steps
+//! before its pod is deleted. The source of a removed replica may list it for a long time. The plan
+//! does not wait for that: the source retains no binary log for it, and accepts it again if it
+//! returns.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,18 +25,28 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal::default();
     };
     if request.remaining.is_empty()
-        && probed_pods.servers().any(|server| server.is_galera() || server.is_group_member())
+        && probed_pods
+            .servers()
+            .any(|server| server.is_galera() || server.is_group_member())
     {
         let rule = "a cluster that is stopped completely must be bootstrapped manually";
-        let objection = Rule::CopyKept.permanent("no member would remain").limit(rule);
+        let objection = Rule::CopyKept
+            .permanent("no member would remain")
+            .limit(rule);
         Removal::refused(vec![objection])
     } else if probed_pods.servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
     } else if probed_pods.servers().any(Server::is_group_member) {
         let mut removal = group_removal(&probed_pods, probed, request);
         // A member of the group may be ahead of the primary only because it was probed later.
-        if probed.server.as_ref().is_ok_and(|server| group::role(server) == Role::Detached) {
-            removal.objections.extend(check_no_errant_transactions(answers, &probed_pods, probed));
+        if probed
+            .server
+            .as_ref()
+            .is_ok_and(|server| group::role(server) == Role::Detached)
+        {
+            removal
+                .objections
+                .extend(check_no_errant_transactions(answers, &probed_pods, probed));
         }
         removal
     } else {
@@ -43,8 +55,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
-fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>) -> Removal {
-    let hint = "make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)";
+fn replica_removal(
+    answers: &ProbeAnswers<'_>,
+    probed_pods: &ProbedPods<'_>,
+    probed: &ProbedPod<'_>,
+) -> Removal {
+    let hint = "make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, \
+                `CHANGE MASTER TO`)";
     let objections = check_no_followers(answers, &probed.pod.name(), hint)
         .into_iter()
         .chain(check_no_errant_transactions(answers, probed_pods, probed))
@@ -58,17 +75,26 @@ fn check_no_errant_transactions(
     probed: &ProbedPod<'_>,
 ) -> Option<Objection> {
     let server = probed.server()?;
-    // Several primaries are an objection of their own. In a multi-primary group, every member has the transactions of the group.
+    // Several primaries are an objection of their own. In a multi-primary group, every member has
+    // the transactions of the group.
     let is_writable = |one: &&ProbedPod<'_>| {
-        let role = answers.topology.member(&one.pod.name()).and_then(|member| member.role.value());
-        one.name() != probed.name() && matches!(role, Some(Role::Primary | Role::Peer | Role::StandbyLeader))
+        let role = answers
+            .topology
+            .member(&one.pod.name())
+            .and_then(|member| member.role.value());
+        one.name() != probed.name()
+            && matches!(role, Some(Role::Primary | Role::Peer | Role::StandbyLeader))
     };
-    let primary = probed_pods.iter().filter(is_writable).find_map(|one| one.server())?;
+    let primary = probed_pods
+        .iter()
+        .filter(is_writable)
+        .find_map(|one| one.server())?;
     let rule = "a member with the only copy of data cannot be removed";
     let member = answers.topology.member(&probed.pod.name())?;
     let is_receiving = member.receiving == Some(Known::Value(true));
     let gtids = match server.difference(primary) {
-        // A replica can be ahead because it was probed later, also with the transactions of the source of a standby leader.
+        // A replica can be ahead because it was probed later, also with the transactions of the
+        // source of a standby leader.
         Some(extra) if is_receiving && primary.channels.iter().any(Channel::is_receiving) => {
             let own = || extra.difference(&extra.clone().without_origin(server.uuid(), server.id));
             server.own_missing_from(primary).or_else(own)
@@ -77,32 +103,55 @@ fn check_no_errant_transactions(
         Some(gtids) => Some(gtids),
         None if is_receiving && !server.is_writable => None,
         None => {
-            let state = if is_receiving { "accepts writes" } else { "does not replicate" };
-            let measured = format!("{} {state}, and its transactions cannot be compared", probed.name());
+            let state = if is_receiving {
+                "accepts writes"
+            } else {
+                "does not replicate"
+            };
+            let measured = format!(
+                "{} {state}, and its transactions cannot be compared",
+                probed.name()
+            );
             return Some(Rule::Diverged.unknown(measured).limit(rule));
         }
     };
     let gtids = gtids.filter(|gtids| !gtids.is_empty())?;
     Some(
         Rule::History
-            .permanent(format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()))
+            .permanent(format!(
+                "{} has errant transactions that the primary does not have: {gtids}",
+                probed.name()
+            ))
             .limit(rule)
             .hint("apply them on the primary, or re-clone the member"),
     )
 }
 
 /// Asynchronous replicas of a cluster do not vote.
-fn remaining_voters(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>, votes: fn(&Server) -> bool) -> usize {
+fn remaining_voters(
+    probed_pods: &ProbedPods<'_>,
+    request: &RemovalRequest<'_>,
+    votes: fn(&Server) -> bool,
+) -> usize {
     probed_pods
         .iter()
         .filter(|one| {
-            one.pod.name() != request.name && request.remains(one.pod) && one.server.as_ref().map_or(true, votes)
+            one.pod.name() != request.name
+                && request.remains(one.pod)
+                && one.server.as_ref().map_or(true, votes)
         })
         .count()
 }
 
-fn group_removal(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
+fn group_removal(
+    probed_pods: &ProbedPods<'_>,
+    probed: &ProbedPod<'_>,
+    request: &RemovalRequest<'_>,
+) -> Removal {
+    let mut objections: Vec<_> = group::objections(probed_pods, probed)
+        .into_iter()
+        .map(to_objection)
+        .collect();
     objections.extend(quorum_at_risk(
         remaining_voters(probed_pods, request, |server| {
             server.is_group_member() && group::role(server) != Role::Detached
@@ -110,30 +159,75 @@ fn group_removal(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, request: 
         "member",
     ));
     let uuid = probed.server().and_then(Server::uuid);
-    let description = format!("the remaining members no longer list {} in their group", probed.name());
-    let left = uuid.map(|uuid| RemovalCheck::LeftGroup { member: uuid.to_owned() }.of(probed.name(), description));
-    Removal { objections, removed_when: left.into_iter().collect(), ..Removal::default() }
+    let description = format!(
+        "the remaining members no longer list {} in their group",
+        probed.name()
+    );
+    let left = uuid.map(|uuid| {
+        RemovalCheck::LeftGroup {
+            member: uuid.to_owned(),
+        }
+        .of(probed.name(), description)
+    });
+    Removal {
+        objections,
+        removed_when: left.into_iter().collect(),
+        ..Removal::default()
+    }
 }
 
-fn galera_removal(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_galera), "member"));
-    let serving: Vec<_> = probed_pods.servers().filter(|server| galera::is_serving(server)).collect();
+fn galera_removal(
+    probed_pods: &ProbedPods<'_>,
+    probed: &ProbedPod<'_>,
+    request: &RemovalRequest<'_>,
+) -> Removal {
+    let mut objections: Vec<_> = galera::objections(probed_pods, probed)
+        .into_iter()
+        .map(to_objection)
+        .collect();
+    objections.extend(quorum_at_risk(
+        remaining_voters(probed_pods, request, Server::is_galera),
+        "member",
+    ));
+    let serving: Vec<_> = probed_pods
+        .servers()
+        .filter(|server| galera::is_serving(server))
+        .collect();
     // An arbitrator (garbd) counts as a member and has no pod.
-    let others =
-        serving.first().and_then(|server| galera::size(server)).unwrap_or_default().saturating_sub(serving.len());
+    let others = serving
+        .first()
+        .and_then(|server| galera::size(server))
+        .unwrap_or_default()
+        .saturating_sub(serving.len());
     let size = (request.remaining.len() + others).to_string();
     let description = format!("the remaining members are in sync in a cluster of {size}");
     let smaller = RemovalCheck::GaleraSize { size }.of(probed.name(), description);
-    let removed_when = if request.remaining.is_empty() { Vec::new() } else { vec![smaller] };
-    Removal { objections, removed_when, ..Removal::default() }
+    let removed_when = if request.remaining.is_empty() {
+        Vec::new()
+    } else {
+        vec![smaller]
+    };
+    Removal {
+        objections,
+        removed_when,
+        ..Removal::default()
+    }
 }
 
-/// Unhealthy members may recover, so their objections are transient; being the last copy is permanent.
+/// Unhealthy members may recover, so their objections are transient; being the last copy is
+/// permanent.
 fn to_objection(objection: Objection) -> Objection {
     let is_last = objection.rule == Rule::LastCopy && !objection.is_unknown();
-    let kind = if is_last { ObjectionKind::Permanent } else { objection.kind };
-    Objection { kind, ..for_good(objection) }.limit("the remaining members must be healthy and have quorum")
+    let kind = if is_last {
+        ObjectionKind::Permanent
+    } else {
+        objection.kind
+    };
+    Objection {
+        kind,
+        ..for_good(objection)
+    }
+    .limit("the remaining members must be healthy and have quorum")
 }
 
 /// The checks that a member has been removed. They are judged by the answers of the remaining ones.
@@ -152,15 +246,19 @@ pub(super) enum RemovalCheck {
 impl Condition for RemovalCheck {
     fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         judge_all(&answers.parse(Server::read), |server| match self {
-            Self::LeftGroup { member } => {
-                server.group.iter().any(|row| row.uuid == *member).then(|| "still lists it in its group".to_owned())
-            }
+            Self::LeftGroup { member } => server
+                .group
+                .iter()
+                .any(|row| row.uuid == *member)
+                .then(|| "still lists it in its group".to_owned()),
             Self::GaleraSize { size: expected } => {
                 let size = galera::size(server);
-                let synced = galera::is_serving(server) && galera::state(server) == Some(galera::SYNCED);
+                let synced =
+                    galera::is_serving(server) && galera::state(server) == Some(galera::SYNCED);
                 let matches = synced && size.is_some_and(|size| size.to_string() == *expected);
                 let state = galera::state(server).unwrap_or("in an unknown state");
-                (!matches).then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
+                (!matches)
+                    .then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
             }
         })
     }

@@ -1,4 +1,5 @@
-//! Parser for the tables that the client prints in batch mode, each preceded by two lines with its name.
+//! Parser for the tables that the client prints in batch mode, each preceded by two lines with its
+//! name.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,10 @@ impl ResultTables {
         while let Some(line) = lines.next() {
             if line == TABLE_MARKER {
                 let next = lines.next().ok_or("incomplete output")?.to_owned();
-                tables.extend(name.replace(next).map(|name| (name, std::mem::take(&mut rows))));
+                tables.extend(
+                    name.replace(next)
+                        .map(|name| (name, std::mem::take(&mut rows))),
+                );
                 header = None;
             } else if name.is_none() {
                 return Err("unexpected output: no table name".to_owned());
@@ -37,12 +41,19 @@ impl ResultTables {
             }
         }
         let ended = name.as_deref() == Some(END) && header.is_none();
-        if ended { Ok(Self(unique_by_name(tables)?)) } else { Err("incomplete output".to_owned()) }
+        if ended {
+            Ok(Self(unique_by_name(tables)?))
+        } else {
+            Err("incomplete output".to_owned())
+        }
     }
 
     /// Returns the rows of a table.
     pub(super) fn rows(&self, name: &str) -> Result<&[Row], String> {
-        self.0.get(name).map(Vec::as_slice).ok_or_else(|| format!("unexpected output: no table {name}"))
+        self.0
+            .get(name)
+            .map(Vec::as_slice)
+            .ok_or_else(|| format!("unexpected output: no table {name}"))
     }
 
     /// Returns a table of names and values.
@@ -52,7 +63,8 @@ impl ResultTables {
     }
 }
 
-/// Replaces the error messages in an output: they quote the statement that failed, with its data. Their numbers are in other columns.
+/// Replaces the error messages in an output: they quote the statement that failed, with its data.
+/// Their numbers are in other columns.
 pub(super) fn without_error_texts(text: &str) -> String {
     let mut header: Vec<&str> = Vec::new();
     let mut kept = String::new();
@@ -61,8 +73,10 @@ pub(super) fn without_error_texts(text: &str) -> String {
         if cells.len() == 1 || header.len() <= 1 {
             header.clone_from(&cells);
         } else {
-            let errors =
-                cells.iter_mut().zip(&header).filter(|(cell, name)| !cell.is_empty() && name.ends_with("_Error"));
+            let errors = cells
+                .iter_mut()
+                .zip(&header)
+                .filter(|(cell, name)| !cell.is_empty() && name.ends_with("_Error"));
             errors.for_each(|(cell, _)| *cell = REMOVED);
         }
         kept.extend([&cells.join("\t"), "\n"]);
@@ -73,7 +87,11 @@ pub(super) fn without_error_texts(text: &str) -> String {
 fn parse_row(header: &[String], line: &str) -> Result<Row, String> {
     let cells: Vec<_> = line.split('\t').map(unescape).collect();
     if cells.len() != header.len() {
-        return Err(format!("unexpected output: {} values for {} columns", cells.len(), header.len()));
+        return Err(format!(
+            "unexpected output: {} values for {} columns",
+            cells.len(),
+            header.len()
+        ));
     }
     Ok(header.iter().cloned().zip(cells).collect())
 }
@@ -83,7 +101,14 @@ fn unescape(cell: &str) -> String {
     let mut chars = cell.chars();
     let mut text = String::with_capacity(cell.len());
     while let Some(character) = chars.next() {
-        match (character, if character == '\\' { chars.next() } else { None }) {
+        match (
+            character,
+            if character == '\\' {
+                chars.next()
+            } else {
+                None
+            },
+        ) {
             ('\\', Some('n')) => text.push('\n'),
             ('\\', Some('t')) => text.push('\t'),
             ('\\', Some('0')) => text.push('\0'),
@@ -103,7 +128,9 @@ pub(super) fn cell<'r>(row: &'r Row, names: &[&str]) -> Option<&'r str> {
 /// Lists the columns with a prefix that have a value, as `NAME=VALUE`.
 pub(super) fn filters(row: &Row, prefix: &str) -> Vec<String> {
     let names = row.keys().filter(|name| name.starts_with(prefix));
-    names.filter_map(|name| Some(format!("{name}={}", one_line(cell(row, &[name])?)))).collect()
+    names
+        .filter_map(|name| Some(format!("{name}={}", one_line(cell(row, &[name])?))))
+        .collect()
 }
 
 #[cfg(test)]
@@ -112,12 +139,16 @@ mod tests {
 
     #[test]
     fn tables_are_read_by_name_and_column() {
-        let text =
-            "kubectl_stateful\none\na\tb\n1\tx\\ny\\\\z\\t\n2\t\nkubectl_stateful\nnone\nkubectl_stateful\nend\n";
+        let text = "kubectl_stateful\none\na\tb\n\
+                    1\tx\\ny\\\\z\\t\n2\t\nkubectl_stateful\n\
+                    none\nkubectl_stateful\nend\n";
         let tables = ResultTables::read(text).unwrap();
         let rows = tables.rows("one").unwrap();
         assert_eq!(rows[0]["b"], "x\ny\\z\t");
-        assert_eq!((cell(&rows[1], &["b"]), cell(&rows[1], &["c", "a"])), (None, Some("2")));
+        assert_eq!(
+            (cell(&rows[1], &["b"]), cell(&rows[1], &["c", "a"])),
+            (None, Some("2"))
+        );
         assert_eq!(tables.rows("none").unwrap().len(), 0);
         assert!(tables.rows("two").is_err());
     }

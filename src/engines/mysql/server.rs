@@ -13,14 +13,23 @@ use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
 pub(super) const ID: &str = "mysql";
 
 /// Finds the client, user and password inside the container, then queries the tables.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("probe.sh")
+);
 
 /// Builds the probe. It opens two connections with the server's own client.
 pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[]),
+    }
 }
 
-/// The tables that `probe.sh` queries. A value that the server does not have is missing, never zero.
+/// The tables that `probe.sh` queries. A value that the server does not have is missing, never
+/// zero.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Server {
     variables: BTreeMap<String, String>,
@@ -47,8 +56,8 @@ pub(super) struct Server {
     pub(super) privileged_users: Option<String>,
     /// Client sessions by state, without our own.
     sessions: BTreeMap<String, u32>,
-    /// Home directory of the server process, if it reads option files there and no argument overrides `read_only`; MariaDB
-    /// only, and only if it can be read.
+    /// Home directory of the server process, if it reads option files there and no argument
+    /// overrides `read_only`; MariaDB only, and only if it can be read.
     home: Option<String>,
 }
 
@@ -77,29 +86,50 @@ impl Server {
     /// Parses the answer of one pod. An incomplete answer is an error.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let mut server = Self::parse(answer::stdout_of(outputs, pod, ID)?)?;
-        // A server refuses to replicate from itself. Start scripts configure that on a primary that has the files of a replica.
-        server.channels.retain(|channel| !pod.is_host(&channel.host));
+        // A server refuses to replicate from itself. Start scripts configure that on a primary that
+        // has the files of a replica.
+        server
+            .channels
+            .retain(|channel| !pod.is_host(&channel.host));
         Ok(server)
     }
 
     fn parse(text: &str) -> Result<Self, String> {
         let tables = ResultTables::read(text)?;
         let variables = tables.pairs("variables")?;
-        let required =
-            |name: &str| variables.get(name).cloned().ok_or_else(|| format!("unexpected output: no variable {name}"));
-        let off = |name: &str| is_off(&required(name)?).ok_or_else(|| format!("unexpected output: invalid {name}"));
+        let required = |name: &str| {
+            variables
+                .get(name)
+                .cloned()
+                .ok_or_else(|| format!("unexpected output: no variable {name}"))
+        };
+        let off = |name: &str| {
+            is_off(&required(name)?).ok_or_else(|| format!("unexpected output: invalid {name}"))
+        };
         required("version")?;
-        // MariaDB has no `super_read_only`; from version 12 on, its `read_only` has more values than ON and OFF.
-        let is_writable = off("read_only")? && (!variables.contains_key("super_read_only") || off("super_read_only")?);
-        let channels = tables.rows("replication")?.iter().filter_map(Channel::read).collect::<Result<_, _>>()?;
+        // MariaDB has no `super_read_only`; from version 12 on, its `read_only` has more values
+        // than ON and OFF.
+        let is_writable = off("read_only")?
+            && (!variables.contains_key("super_read_only") || off("super_read_only")?);
+        let channels = tables
+            .rows("replication")?
+            .iter()
+            .filter_map(Channel::read)
+            .collect::<Result<_, _>>()?;
         // Older snapshots do not have this table.
         let options = tables.pairs("options").unwrap_or_default();
         let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
         Ok(Self {
-            id: required("server_id")?.parse().map_err(|_| "unexpected output: invalid server_id")?,
+            id: required("server_id")?
+                .parse()
+                .map_err(|_| "unexpected output: invalid server_id")?,
             is_writable,
             channels,
-            registered: tables.rows("replicas")?.iter().filter_map(registered).collect(),
+            registered: tables
+                .rows("replicas")?
+                .iter()
+                .filter_map(registered)
+                .collect(),
             group: tables.rows("group")?.iter().filter_map(group).collect(),
             received_from_group: tables
                 .rows("received")
@@ -128,7 +158,10 @@ impl Server {
 
     /// Returns a variable, if it has a value.
     pub(super) fn variable(&self, name: &str) -> Option<&str> {
-        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
+        self.variables
+            .get(name)
+            .map(String::as_str)
+            .filter(|value| !value.is_empty())
     }
 
     /// Returns a status variable.
@@ -143,7 +176,8 @@ impl Server {
 
     /// Whether the server is MariaDB.
     pub(super) fn is_mariadb(&self) -> bool {
-        self.variable("version").is_some_and(|version| version.contains("MariaDB"))
+        self.variable("version")
+            .is_some_and(|version| version.contains("MariaDB"))
     }
 
     /// Returns the `server_uuid`; MariaDB has none.
@@ -161,7 +195,8 @@ impl Server {
     pub(super) fn executed_gtids(&self) -> Option<Gtids> {
         if self.is_mariadb() {
             // The current position leaves out what it has written under an earlier `server_id`.
-            let logged = Gtids::parse_positions(self.variable("gtid_binlog_pos").unwrap_or_default())?;
+            let logged =
+                Gtids::parse_positions(self.variable("gtid_binlog_pos").unwrap_or_default())?;
             return Gtids::parse_positions(self.variables.get("gtid_current_pos")?)?.union(&logged);
         }
         let gtids_enabled = self.variable("gtid_mode")?.starts_with("ON");
@@ -172,55 +207,76 @@ impl Server {
     pub(super) fn received_and_executed_gtids(&self) -> Option<Gtids> {
         let mut known = self.executed_gtids()?;
         for channel in &self.channels {
-            known = known.union(&self.parse_gtids(channel.received.as_deref().unwrap_or_default())?)?;
+            known =
+                known.union(&self.parse_gtids(channel.received.as_deref().unwrap_or_default())?)?;
         }
         Some(known)
     }
 
-    /// Returns the executed transactions that another server does not have; `None` if they are unknown.
+    /// Returns the executed transactions that another server does not have; `None` if they are
+    /// unknown.
     pub(super) fn difference(&self, other: &Self) -> Option<Gtids> {
         let own = self.executed_gtids()?;
         // The binary log of a clone is empty until it has replicated a transaction.
         if self.is_mariadb() && Some(&own) != other.executed_gtids().as_ref() {
             // What it has replicated before its promotion need not be in its binary log.
             let replicated = other.variable("gtid_slave_pos").unwrap_or_default();
-            return own.missing_from_binlog(&format!("{},{replicated}", other.variables.get("gtid_binlog_state")?));
+            return own.missing_from_binlog(&format!(
+                "{},{replicated}",
+                other.variables.get("gtid_binlog_state")?
+            ));
         }
         own.difference(&other.executed_gtids()?)
     }
 
-    /// Returns the last transactions of a MariaDB server itself that the binary log of another one does not have. Its position does
-    /// not show them once a later transaction was replicated.
+    /// Returns the last transactions of a MariaDB server itself that the binary log of another one
+    /// does not have. Its position does not show them once a later transaction was replicated.
     pub(super) fn own_missing_from(&self, other: &Self) -> Option<Gtids> {
         let server = format!("-{}-", self.id);
-        let own: Vec<&str> =
-            self.variable("gtid_binlog_state")?.split(',').filter(|gtid| gtid.contains(&server)).collect();
-        Gtids::parse_positions(&own.join(","))?.missing_from_binlog(other.variables.get("gtid_binlog_state")?)
+        let own: Vec<&str> = self
+            .variable("gtid_binlog_state")?
+            .split(',')
+            .filter(|gtid| gtid.contains(&server))
+            .collect();
+        Gtids::parse_positions(&own.join(","))?
+            .missing_from_binlog(other.variables.get("gtid_binlog_state")?)
     }
 
     /// Returns the numbers of its version.
     pub(super) fn release(&self) -> Option<Vec<u32>> {
-        self.short_version().split('.').map(|number| number.parse().ok()).collect()
+        self.short_version()
+            .split('.')
+            .map(|number| number.parse().ok())
+            .collect()
     }
 
     /// Parses GTIDs in the notation of this product.
     pub(super) fn parse_gtids(&self, text: &str) -> Option<Gtids> {
-        if self.is_mariadb() { Gtids::parse_positions(text) } else { Gtids::parse_set(text) }
+        if self.is_mariadb() {
+            Gtids::parse_positions(text)
+        } else {
+            Gtids::parse_set(text)
+        }
     }
 
-    /// Whether a file on its volume can keep the server read-only after a start. MySQL 8.0 and later persist variables in the
-    /// data directory. MariaDB reads option files in the home directory of its process, which may be the data directory.
+    /// Whether a file on its volume can keep the server read-only after a start. MySQL 8.0 and
+    /// later persist variables in the data directory. MariaDB reads option files in the home
+    /// directory of its process, which may be the data directory.
     pub(super) fn can_persist_read_only(&self) -> bool {
         if !self.is_mariadb() {
             return !self.short_version().starts_with("5.") && !self.ignores_persisted_variables();
         }
         let path = |text: &str| text.trim_end_matches('/').to_owned();
-        self.home.as_deref().map(path).is_some_and(|home| self.variable("datadir").map(path) == Some(home))
+        self.home
+            .as_deref()
+            .map(path)
+            .is_some_and(|home| self.variable("datadir").map(path) == Some(home))
     }
 
     /// Whether its binary log has the transactions that it replicates.
     pub(super) fn logs_updates(&self) -> bool {
-        self.is_on("log_bin") && (self.is_on("log_replica_updates") || self.is_on("log_slave_updates"))
+        self.is_on("log_bin")
+            && (self.is_on("log_replica_updates") || self.is_on("log_slave_updates"))
     }
 
     /// Whether `SET PERSIST` has no effect on its next start.
@@ -240,7 +296,9 @@ impl Server {
 
     /// Returns its own row in its view of the group.
     pub(super) fn own_row(&self) -> Option<&GroupRow> {
-        self.group.iter().find(|row| Some(row.uuid.as_str()) == self.uuid())
+        self.group
+            .iter()
+            .find(|row| Some(row.uuid.as_str()) == self.uuid())
     }
 
     /// Counts client sessions.
@@ -254,7 +312,8 @@ impl Server {
         })
     }
 
-    /// Returns the size of its binary log after a position, in bytes; `None` if the log does not have that file.
+    /// Returns the size of its binary log after a position, in bytes; `None` if the log does not
+    /// have that file.
     pub(super) fn bytes_after(&self, file: &str, position: u64) -> Option<u64> {
         let at = self.logs.iter().position(|(name, _)| name == file)?;
         let all: u64 = self.logs.get(at..)?.iter().map(|(_, size)| size).sum();
@@ -272,22 +331,36 @@ fn is_off(value: &str) -> Option<bool> {
 
 fn registered(row: &Row) -> Option<RegisteredReplica> {
     let id = cell(row, &["Server_Id", "Server_id"])?.parse().ok()?;
-    Some(RegisteredReplica { id, host: cell(row, &["Host"]).map(str::to_owned) })
+    Some(RegisteredReplica {
+        id,
+        host: cell(row, &["Host"]).map(str::to_owned),
+    })
 }
 
 /// A server with the plugin but without a group has a row without a member ID.
 fn group(row: &Row) -> Option<GroupRow> {
     let column = |name: &str| cell(row, &[name]).unwrap_or_default().to_owned();
     let uuid = cell(row, &["MEMBER_ID"])?.to_owned();
-    Some(GroupRow { uuid, host: column("MEMBER_HOST"), state: column("MEMBER_STATE"), role: column("MEMBER_ROLE") })
+    Some(GroupRow {
+        uuid,
+        host: column("MEMBER_HOST"),
+        state: column("MEMBER_STATE"),
+        role: column("MEMBER_ROLE"),
+    })
 }
 
 fn log(row: &Row) -> Option<(String, u64)> {
-    Some((cell(row, &["Log_name"])?.to_owned(), cell(row, &["File_size"])?.parse().ok()?))
+    Some((
+        cell(row, &["Log_name"])?.to_owned(),
+        cell(row, &["File_size"])?.parse().ok()?,
+    ))
 }
 
 fn sessions(row: &Row) -> Option<(String, u32)> {
-    Some((cell(row, &["state"])?.to_owned(), cell(row, &["number"])?.parse().ok()?))
+    Some((
+        cell(row, &["state"])?.to_owned(),
+        cell(row, &["number"])?.parse().ok()?,
+    ))
 }
 
 impl Server {

@@ -1,8 +1,10 @@
-//! NATS with JetStream: streams have one or several replicas, and the meta group of all servers places them.
+//! NATS with JetStream: streams have one or several replicas, and the meta group of all servers
+//! places them.
 //!
-//! One probe per pod (`probe.sh`), over the monitoring port. Only the meta leader lists the servers. Changes of the meta group are sent
-//! by a client in `client.sh`, because server images contain none, as a user of the system account from the server's configuration.
-//! The recordings in `tests/data/nats` are from NATS 2.9.10 and 2.10.27.
+//! One probe per pod (`probe.sh`), over the monitoring port. Only the meta leader lists the
+//! servers. Changes of the meta group are sent by a client in `client.sh`, because server images
+//! contain none, as a user of the system account from the server's configuration. The recordings in
+//! `tests/data/nats` are from NATS 2.9.10 and 2.10.27.
 
 mod removal;
 mod server;
@@ -19,7 +21,17 @@ use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
 const FINGERPRINT: Fingerprint = Fingerprint {
     labels: &[("app.kubernetes.io/name", Some("nats"))],
     images: &["nats"],
-    sidecars: &["box", "exporter", "reloader", "config", "surveyor", "operator", "metrics", "streaming", "account"],
+    sidecars: &[
+        "box",
+        "exporter",
+        "reloader",
+        "config",
+        "surveyor",
+        "operator",
+        "metrics",
+        "streaming",
+        "account",
+    ],
     ports: &[[4222, 8222], [4222, 6222]],
     variables: &[],
 };
@@ -34,7 +46,8 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer: LeaderTransfer::Manual(
-        "none is needed before a restart: a server that stops hands over its streams as fast by itself",
+        "none is needed before a restart: a server that stops hands over its streams as fast by \
+         itself",
     ),
     resync: Resync::Never("streams with a single replica would be lost"),
     is_verified: true,

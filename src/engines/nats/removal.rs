@@ -1,6 +1,8 @@
-//! Removes a server: moves the meta leader and its streams to other servers first; removes it from the meta group once its pod is gone.
+//! Removes a server: moves the meta leader and its streams to other servers first; removes it from
+//! the meta group once its pod is gone.
 //!
-//! A running server that is removed from the meta group stops serving immediately, before its replicas exist elsewhere.
+//! A running server that is removed from the meta group stops serving immediately, before its
+//! replicas exist elsewhere.
 
 use serde::{Deserialize, Serialize};
 
@@ -47,7 +49,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     let mut objections = group.removal_objections_after_stop(request);
     // The removal itself moves streams that have their only replica here.
-    let applies = |one: &Objection| one.rule != Rule::Quorum && (one.rule != Rule::LastCopy || one.is_unknown());
+    let applies = |one: &Objection| {
+        one.rule != Rule::Quorum && (one.rule != Rule::LastCopy || one.is_unknown())
+    };
     objections.extend(current_objections(
         answers,
         request,
@@ -58,16 +62,25 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         // Without a meta group its streams exist only here.
         let has_streams = answer.streams.iter().flatten().next().is_some();
         let rule = "another server must be able to take over the streams";
-        objections.extend(has_streams.then(|| Rule::CopyKept.permanent("its streams would be lost").limit(rule)));
+        objections.extend(has_streams.then(|| {
+            Rule::CopyKept
+                .permanent("its streams would be lost")
+                .limit(rule)
+        }));
         return Removal::refused(objections);
     };
     objections.extend((!answer.has_system_account).then(no_system_account));
-    objections.extend(too_few_servers(&probed_pods, group.count_remaining_voters(request)));
+    objections.extend(too_few_servers(
+        &probed_pods,
+        group.count_remaining_voters(request),
+    ));
     let (Some(own), Some(admin)) = (request.own_server(pod), request.admin(&member.id)) else {
         return Removal::refused(objections);
     };
     let step_down = group.is_leader(&pod.meta.name).then(|| step_down(&admin));
-    let before = step_down.into_iter().chain([drain(&admin, &own, &answer.server.name)]);
+    let before = step_down
+        .into_iter()
+        .chain([drain(&admin, &own, &answer.server.name)]);
     Removal {
         objections,
         before: before.map(|step| request.when_safe(step)).collect(),
@@ -86,22 +99,31 @@ fn no_system_account() -> Objection {
     let measured = "login to the system account with the server's configuration failed";
     let rule = "only the system account can move the streams of all accounts and remove a server";
     Rule::Settings.permanent(measured).limit(rule).hint(
-        "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: {users: [{user: \
-         admin, password: ...}]}}), and reload the configuration",
+        "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: \
+         {users: [{user: admin, password: ...}]}}), and reload the configuration",
     )
 }
 
 /// Each replica needs its own server.
 fn too_few_servers(probed_pods: &ProbedPods<'_>, remaining: usize) -> Option<Objection> {
-    let all =
-        probed_pods.iter().flat_map(|probed| probed.server.iter().flat_map(|answer| answer.streams.iter().flatten()));
-    let mut over_replicated: Vec<String> =
-        all.filter(|one| one.replica_count() > remaining).map(|one| one_line(&one.name)).collect();
+    let all = probed_pods.iter().flat_map(|probed| {
+        probed
+            .server
+            .iter()
+            .flat_map(|answer| answer.streams.iter().flatten())
+    });
+    let mut over_replicated: Vec<String> = all
+        .filter(|one| one.replica_count() > remaining)
+        .map(|one| one_line(&one.name))
+        .collect();
     over_replicated.sort_unstable();
     over_replicated.dedup();
     (remaining > 0 && !over_replicated.is_empty()).then(|| {
         let measured = format!("{} would remain", count(remaining, "server"));
-        let rule = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
+        let rule = format!(
+            "each replica needs its own server; streams with more replicas: {}",
+            few(&over_replicated)
+        );
         Rule::CopyKept.permanent(measured).limit(rule).hint(format!(
             "lower the number of replicas first: `{}`",
             crate::phrase::command("nats stream edit STREAM --replicas {}", &[&remaining])
@@ -120,26 +142,55 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
 
 fn step_down(admin: &ClusterAdmin<'_>) -> Step {
     let not_leader = check(admin, ServerState::NotLeader, "the meta leader is not");
-    let description = format!("move the JetStream meta leader from {} to another server (step-down)", admin.name);
+    let description = format!(
+        "move the JetStream meta leader from {} to another server (step-down)",
+        admin.name
+    );
     let effect = admin.via.poll(description, STEP_DOWN.with(&[]));
-    let undo = Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() };
-    Step { when: When::UnlessApplied, ..Step::observed(effect, not_leader, undo, META_GROUP_TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "clients do not depend on the meta leader".to_owned(),
+    };
+    Step {
+        when: When::UnlessApplied,
+        ..Step::observed(effect, not_leader, undo, META_GROUP_TIMEOUT)
+    }
 }
 
 /// Streams keep their number of replicas: the new one is complete before the old one is removed.
 fn drain(admin: &ClusterAdmin<'_>, own: &MemberServer, server: &str) -> Step {
-    let effect = own.poll(format!("move the streams of {} to other servers", admin.name), DRAIN.with(&[server]));
-    let undo = Undo::NotNeeded { why: "the streams keep their number of replicas".to_owned() };
+    let effect = own.poll(
+        format!("move the streams of {} to other servers", admin.name),
+        DRAIN.with(&[server]),
+    );
+    let undo = Undo::NotNeeded {
+        why: "the streams keep their number of replicas".to_owned(),
+    };
     Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
 }
 
 fn remove_peer(admin: &ClusterAdmin<'_>, server: &str) -> Step {
-    let removed = check(admin, ServerState::Removed, "the meta group no longer lists");
-    let description = format!("remove {} from the JetStream meta group (peer-remove)", admin.name);
-    let effect = admin.via.poll(description, REMOVE_PEER.with(&[server, &admin.id]));
-    let why = "the meta group accepts a server with this name again only after 5 minutes; before NATS 2.10.28, \
-               only after the other servers have restarted";
-    Step::observed(effect, removed, Undo::Impossible { why: why.to_owned() }, META_GROUP_TIMEOUT)
+    let removed = check(
+        admin,
+        ServerState::Removed,
+        "the meta group no longer lists",
+    );
+    let description = format!(
+        "remove {} from the JetStream meta group (peer-remove)",
+        admin.name
+    );
+    let effect = admin
+        .via
+        .poll(description, REMOVE_PEER.with(&[server, &admin.id]));
+    let why = "the meta group accepts a server with this name again only after 5 minutes; before \
+               NATS 2.10.28, only after the other servers have restarted";
+    Step::observed(
+        effect,
+        removed,
+        Undo::Impossible {
+            why: why.to_owned(),
+        },
+        META_GROUP_TIMEOUT,
+    )
 }
 
 /// The checks of a removal.
@@ -157,16 +208,22 @@ impl Condition for WithId<ServerState> {
         let group = voting_group(&probed_pods);
         match (&self.condition, group.members.value()) {
             (ServerState::Empty, _) => match probed_pods.named(pod).map(|own| &own.server) {
-                Some(Ok(Answer { streams: Ok(streams), .. })) => {
-                    none_remaining(streams.len(), "stream", &format!("still on {pod}"))
-                }
-                Some(Ok(Answer { streams: Err(why), .. }) | Err(why)) => Verdict::unknown(why.clone()),
+                Some(Ok(Answer {
+                    streams: Ok(streams),
+                    ..
+                })) => none_remaining(streams.len(), "stream", &format!("still on {pod}")),
+                Some(
+                    Ok(Answer {
+                        streams: Err(why), ..
+                    })
+                    | Err(why),
+                ) => Verdict::unknown(why.clone()),
                 None => Verdict::unknown(format!("pod {pod} not found")),
             },
             (_, None) => Verdict::unknown("no response from the meta leader"),
-            (ServerState::NotLeader, Some(_)) => {
-                holds_if(!group.is_leader(pod), || format!("{pod} is still the meta leader"))
-            }
+            (ServerState::NotLeader, Some(_)) => holds_if(!group.is_leader(pod), || {
+                format!("{pod} is still the meta leader")
+            }),
             (ServerState::Removed, Some(members)) => {
                 holds_if(members.iter().all(|member| member.id != self.id), || {
                     format!("the meta group still lists {pod}")

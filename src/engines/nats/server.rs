@@ -7,14 +7,22 @@ use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Queries the server.
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../sections.sh"),
+    include_str!("client.sh"),
+    include_str!("probe.sh")
+);
 
 /// ID of the probe.
 pub(super) const ID: &str = "nats";
 
 /// Creates the probe.
 pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[ID]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[ID]),
+    }
 }
 
 /// State of a server.
@@ -109,7 +117,9 @@ struct Settings {
 impl Stream {
     /// Whether the stream has a leader. A standalone server is always the leader.
     pub(super) fn has_leader(&self) -> bool {
-        self.cluster.as_ref().is_none_or(|group| group.leader().is_some())
+        self.cluster
+            .as_ref()
+            .is_none_or(|group| group.leader().is_some())
     }
 
     /// Configured number of replicas.
@@ -130,10 +140,20 @@ impl Answer {
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
         let streams = sections.json::<Streams>("streams");
-        let of_account = |Account { name, stream_detail }| {
-            stream_detail.into_iter().map(move |stream| Stream { account: name.clone(), ..stream })
+        let of_account = |Account {
+                              name,
+                              stream_detail,
+                          }| {
+            stream_detail.into_iter().map(move |stream| Stream {
+                account: name.clone(),
+                ..stream
+            })
         };
-        let all = |Streams { disabled, total, account_details }| {
+        let all = |Streams {
+                       disabled,
+                       total,
+                       account_details,
+                   }| {
             if disabled && !pod.claims.is_empty() {
                 return Err("JetStream is disabled, and its volume may have streams".to_owned());
             }
@@ -141,7 +161,10 @@ impl Answer {
             let may_be_cut_off = account_details.len() >= ACCOUNTS_PER_PAGE;
             let listed: Vec<Stream> = account_details.into_iter().flat_map(of_account).collect();
             if may_be_cut_off && listed.len() < total {
-                return Err(format!("the server lists only {} of {total} streams", listed.len()));
+                return Err(format!(
+                    "the server lists only {} of {total} streams",
+                    listed.len()
+                ));
             }
             Ok(listed)
         };

@@ -1,4 +1,5 @@
-//! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl` expires.
+//! Removal of a member: after its pod is deleted, Patroni drops it from the cluster once its `ttl`
+//! expires.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,19 +13,37 @@ use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let topology = answers.topology;
     let member = topology.member(&request.name);
-    let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
+    let name = member
+        .and_then(|member| member.name.as_deref())
+        .unwrap_or(request.name.as_str());
     let description = format!("Patroni no longer lists {name}");
-    let unlisted = RemovalCheck::Unlisted { member: name.to_owned() }.of(request.name.as_str(), description);
-    let mut objections = member.map(|member| postgres::objections(answers, member)).unwrap_or_default();
+    let unlisted = RemovalCheck::Unlisted {
+        member: name.to_owned(),
+    }
+    .of(request.name.as_str(), description);
+    let mut objections = member
+        .map(|member| postgres::objections(answers, member))
+        .unwrap_or_default();
     objections.extend(check_not_paused(topology));
-    let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
+    let rejoined_when = member
+        .and_then(postgres::streaming_check)
+        .into_iter()
+        .collect();
     let removed_when = Vec::from_iter((!request.remaining.is_empty()).then_some(unlisted));
-    Removal { objections, removed_when, rejoined_when, ..Removal::default() }
+    Removal {
+        objections,
+        removed_when,
+        rejoined_when,
+        ..Removal::default()
+    }
 }
 
 /// While paused, Patroni drops no slots and chooses no new synchronous standby.
 fn check_not_paused(topology: &Topology) -> Option<Objection> {
-    let paused = topology.findings.iter().any(|finding| finding.code == Code::FailoverPaused);
+    let paused = topology
+        .findings
+        .iter()
+        .any(|finding| finding.code == Code::FailoverPaused);
     paused.then(|| {
         Rule::Manager
             .permanent("Patroni is paused")
@@ -45,7 +64,9 @@ impl Condition for RemovalCheck {
     fn judge(&self, _: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let Self::Unlisted { member } = self;
         match &answers.topology.members_without_pod {
-            Known::Unknown(why) => Verdict::unknown(format!("the member list of Patroni is unknown ({why})")),
+            Known::Unknown(why) => {
+                Verdict::unknown(format!("the member list of Patroni is unknown ({why})"))
+            }
             Known::Value(names) => holds_if(!names.contains(member), || {
                 format!("Patroni still lists {member}: it drops a member when its ttl expires")
             }),

@@ -17,7 +17,11 @@ const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("probe.sh")
 
 /// Builds the query.
 pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[]),
+    }
 }
 
 /// The responses from one pod.
@@ -25,8 +29,8 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 pub(super) struct ApiState {
     /// The member's current state.
     pub(super) status: MemberStatus,
-    /// The cluster as stored in the DCS: up to `ttl` (30 s) old, so a dead member can still look healthy. `None` while the
-    /// DCS does not respond.
+    /// The cluster as stored in the DCS: up to `ttl` (30 s) old, so a dead member can still look
+    /// healthy. `None` while the DCS does not respond.
     pub(super) cluster: Option<ClusterView>,
 }
 
@@ -74,7 +78,8 @@ pub(super) struct ClusterMember {
     pub(super) role: Option<String>,
     /// Its host name or address.
     pub(super) host: Option<String>,
-    /// `running` on a leader, `streaming` or `in archive recovery` on a replica (`running` before 3.0.4), `stopped`, ...
+    /// `running` on a leader, `streaming` or `in archive recovery` on a replica (`running` before
+    /// 3.0.4), `stopped`, ...
     pub(super) state: Option<String>,
     /// Its current timeline.
     pub(super) timeline: Option<u32>,
@@ -112,8 +117,8 @@ impl ClusterMember {
         matches!(self.state.as_deref(), Some("streaming" | "running"))
     }
 
-    /// Whether its tags exclude it from becoming the leader: `nofailover` or, since 3.2 and only without the former,
-    /// `failover_priority`.
+    /// Whether its tags exclude it from becoming the leader: `nofailover` or, since 3.2 and only
+    /// without the former, `failover_priority`.
     pub(super) fn is_nofailover(&self) -> bool {
         match self.tags.get("nofailover") {
             None | Some(Value::Null) => {
@@ -150,9 +155,15 @@ impl ApiState {
 }
 
 /// Parses the document after a keyword, if there is a line.
-fn parse_document<'a, T: Deserialize<'a>>(line: Option<&'a str>, keyword: &str) -> Result<Option<T>, String> {
+fn parse_document<'a, T: Deserialize<'a>>(
+    line: Option<&'a str>,
+    keyword: &str,
+) -> Result<Option<T>, String> {
     let Some(line) = line else { return Ok(None) };
-    let text = line.strip_prefix(keyword).ok_or_else(|| format!("unexpected output: no {keyword}document"))?;
+    let text = line
+        .strip_prefix(keyword)
+        .ok_or_else(|| format!("unexpected output: no {keyword}document"))?;
     let read = serde_json::from_str(text);
-    read.map(Some).map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
+    read.map(Some)
+        .map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
 }

@@ -1,10 +1,12 @@
-//! Addition and rebuild of a standby. An added one is cloned by its pod template, a rebuilt one by a helper pod.
+//! Addition and rebuild of a standby. An added one is cloned by its pod template, a rebuilt one by
+//! a helper pod.
 
 use super::operations::{CLONE, CONNINFO};
 use super::promotion::{create_slots, replicate_from, streams_from};
 use super::topology::{ProbedPods, read_pods};
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest, Rejoin,
+    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
+    Rejoin,
 };
 use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid};
 use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
@@ -13,38 +15,82 @@ use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, 
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let (name, topology) = (&request.name, answers.topology);
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let Some((primary, address)) = primary_with_address(topology, &probed_pods, request.servers) else {
+    let Some((primary, address)) = primary_with_address(topology, &probed_pods, request.servers)
+    else {
         let why = "the primary or its host name is unknown";
-        let objection = Rule::NoPrimary.unknown(why).limit("a standby must reach the primary");
+        let objection = Rule::NoPrimary
+            .unknown(why)
+            .limit("a standby must reach the primary");
         return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
     };
     let own_slot = slot_name(name);
-    let found = topology.slots.iter().find(|slot| slot.pod == primary.name() && slot.name == own_slot);
+    let found = topology
+        .slots
+        .iter()
+        .find(|slot| slot.pod == primary.name() && slot.name == own_slot);
     let mut addition = Addition::new(match found.map(|slot| slot.state.as_deref()) {
-        Some(Some("lost")) => OldVolume::Stale(format!("slot {own_slot} was invalidated: WAL is missing")),
+        Some(Some("lost")) => {
+            OldVolume::Stale(format!("slot {own_slot} was invalidated: WAL is missing"))
+        }
         Some(_) => OldVolume::CatchesUp,
-        None => OldVolume::Unknown(format!("{} has no slot {own_slot}, and may have removed WAL", primary.pod.name)),
+        None => OldVolume::Unknown(format!(
+            "{} has no slot {own_slot}, and may have removed WAL",
+            primary.pod.name
+        )),
     });
     if !request.reuses_volume {
-        addition.objections.extend(check_clones(request.launch_settings));
+        addition
+            .objections
+            .extend(check_clones(request.launch_settings));
         addition.is_cloned_by_template = addition.objections.is_empty();
         return addition;
     }
-    let standbys: Vec<_> = topology.members.iter().filter(|one| one.role.value() == Some(&Role::Replica)).collect();
-    let uses_slot = standbys.is_empty() || standbys.iter().any(|one| one.slot == Some(slot_name(&one.pod)));
-    let slot = if uses_slot || found.is_some() { own_slot } else { String::new() };
+    let standbys: Vec<_> = topology
+        .members
+        .iter()
+        .filter(|one| one.role.value() == Some(&Role::Replica))
+        .collect();
+    let uses_slot = standbys.is_empty()
+        || standbys
+            .iter()
+            .any(|one| one.slot == Some(slot_name(&one.pod)));
+    let slot = if uses_slot || found.is_some() {
+        own_slot
+    } else {
+        String::new()
+    };
     if uses_slot && found.is_none() {
-        addition.before.extend(create_slots(primary, std::slice::from_ref(&slot)));
+        addition
+            .before
+            .extend(create_slots(primary, std::slice::from_ref(&slot)));
     }
     // The pod has no uid yet: its PVCs identify it.
-    let pod = ObjectRef { name: name.to_string(), uid: Uid::default() };
-    let standby = MemberServer { pod, container: primary.container.clone(), host: None };
-    let ordinals = request.workload.replicas.saturating_add(request.added_before).saturating_add(1);
+    let pod = ObjectRef {
+        name: name.to_string(),
+        uid: Uid::default(),
+    };
+    let standby = MemberServer {
+        pod,
+        container: primary.container.clone(),
+        host: None,
+    };
+    let ordinals = request
+        .workload
+        .replicas
+        .saturating_add(request.added_before)
+        .saturating_add(1);
     // Its volume still has the primary of the time of its removal.
     addition.after.push(Step {
         // Without another standby as an example, it might stream without the new slot.
-        when: if standbys.is_empty() { When::Always } else { When::UnlessApplied },
-        requires: vec![Check::Set(SetHas::ReadyPods(ordinals)), Check::Roles(RolesHave::Primary(primary.name()))],
+        when: if standbys.is_empty() {
+            When::Always
+        } else {
+            When::UnlessApplied
+        },
+        requires: vec![
+            Check::Set(SetHas::ReadyPods(ordinals)),
+            Check::Roles(RolesHave::Primary(primary.name())),
+        ],
         applied_when: AppliedWhen::Observed(streams_from(name.as_str(), &primary.pod.name)),
         ..replicate_from(&standby, &primary.pod.name, &address, &slot)
     });
@@ -55,32 +101,55 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     clone(answers, request).unwrap_or_else(|why| {
         Rebuild::by_template(&format!(
-            "runs `initdb` unless its template clones the primary; a helper pod cannot, because {why}"
+            "runs `initdb` unless its template clones the primary; a helper pod cannot, because \
+             {why}"
         ))
     })
 }
 
 /// Plans a base backup onto the new volume, or returns why none is possible.
-fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Rebuild, &'static str> {
+fn clone(
+    answers: &ProbeAnswers<'_>,
+    request: &RebuildRequest<'_>,
+) -> Result<Rebuild, &'static str> {
     let (name, topology) = (request.name, answers.topology);
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let (primary, (host, port)) =
-        primary_with_address(topology, &probed_pods, request.servers).ok_or("the address of the primary is unknown")?;
+    let (primary, (host, port)) = primary_with_address(topology, &probed_pods, request.servers)
+        .ok_or("the address of the primary is unknown")?;
     let standbys = request.servers.iter().filter_map(|member| {
-        Some((member, probed_pods.answer_of(&member.pod.name).ok().filter(|server| server.in_recovery)?))
+        Some((
+            member,
+            probed_pods
+                .answer_of(&member.pod.name)
+                .ok()
+                .filter(|server| server.in_recovery)?,
+        ))
     });
     let (example, server) = standbys
         .max_by_key(|(member, server)| (server.wal_receiver.is_some(), member.name() == *name))
-        // A standby keeps its primary_conninfo when it is promoted. Without one, the variables of the primary give the login.
+        // A standby keeps its primary_conninfo when it is promoted. Without one, the variables of
+        // the primary give the login.
         .or_else(|| Some((primary, probed_pods.answer_of(&primary.pod.name).ok()?)))
         .ok_or("the primary does not respond")?;
-    let note = server
-        .primary_host
-        .is_none()
-        .then(|| format!("{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"));
-    let directory = server.settings.data_directory.as_deref().unwrap_or_default();
-    let [template] = &request.workload.claim_templates[..] else { return Err("a member has several PVCs") };
-    let mut mounts = request.workload.template.containers.iter().flat_map(|container| &container.mounts);
+    let note = server.primary_host.is_none().then(|| {
+        format!(
+            "{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"
+        )
+    });
+    let directory = server
+        .settings
+        .data_directory
+        .as_deref()
+        .unwrap_or_default();
+    let [template] = &request.workload.claim_templates[..] else {
+        return Err("a member has several PVCs");
+    };
+    let mut mounts = request
+        .workload
+        .template
+        .containers
+        .iter()
+        .flat_map(|container| &container.mounts);
     mounts
         .find(|(volume, path)| *volume == template.name && directory.starts_with(path))
         .ok_or("its data directory is unknown")?;
@@ -92,19 +161,39 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
         .as_ref()
         .is_some_and(|slot| !slot.is_empty() && !slot.starts_with("repmgr_slot_"));
     let current = topology.member(name).and_then(|member| member.slot.clone());
-    let slot = current.or_else(|| uses_slot.then(|| slot_name(name))).unwrap_or_default();
-    let found = topology.slots.iter().find(|one| one.pod == primary.name() && one.name == slot);
+    let slot = current
+        .or_else(|| uses_slot.then(|| slot_name(name)))
+        .unwrap_or_default();
+    let found = topology
+        .slots
+        .iter()
+        .find(|one| one.pod == primary.name() && one.name == slot);
     let is_lost = found.is_some_and(|slot| slot.state.as_deref() == Some("lost"));
     // The slot of a member that still streams advances beyond the start of the base backup.
     let temporary = format!("{}_rebuild", slot_name(name));
-    let missing = Some(slot.clone()).filter(|slot| !slot.is_empty() && (found.is_none() || is_lost));
+    let missing =
+        Some(slot.clone()).filter(|slot| !slot.is_empty() && (found.is_none() || is_lost));
     let drop_slot = |slot: &String| {
-        let undo = Undo::NotNeeded { why: "no standby can use the slot".to_owned() };
-        Some(Step { undo, ..create_slots(primary, std::slice::from_ref(slot))?.reversed()? })
+        let undo = Undo::NotNeeded {
+            why: "no standby can use the slot".to_owned(),
+        };
+        Some(Step {
+            undo,
+            ..create_slots(primary, std::slice::from_ref(slot))?.reversed()?
+        })
     };
-    let created = create_slots(primary, &missing.into_iter().chain([temporary.clone()]).collect::<Vec<_>>());
+    let created = create_slots(
+        primary,
+        &missing
+            .into_iter()
+            .chain([temporary.clone()])
+            .collect::<Vec<_>>(),
+    );
     let clone = Rejoin {
-        description: format!("clone {} onto the new volume in a helper pod (pg_basebackup)", primary.pod.name),
+        description: format!(
+            "clone {} onto the new volume in a helper pod (pg_basebackup)",
+            primary.pod.name
+        ),
         operation: CLONE.with(&[directory, &host, &port, &slot]),
         input: Some(example.process(CONNINFO.with(&[&host, &port, name.as_str()]))),
         port: port.parse().ok(),
@@ -113,8 +202,18 @@ fn clone(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Result<Reb
         rejoined_when: vec![streams_from(name.as_str(), &primary.pod.name)],
         after: Vec::new(),
     };
-    let before = drop_slot(&slot).filter(|_| is_lost).into_iter().chain(created).collect();
-    Ok(Rebuild { before, clone: Some(clone), note, after: Vec::from_iter(drop_slot(&temporary)), ..Rebuild::default() })
+    let before = drop_slot(&slot)
+        .filter(|_| is_lost)
+        .into_iter()
+        .chain(created)
+        .collect();
+    Ok(Rebuild {
+        before,
+        clone: Some(clone),
+        note,
+        after: Vec::from_iter(drop_slot(&temporary)),
+        ..Rebuild::default()
+    })
 }
 
 fn slot_name(pod: &PodName) -> String {
@@ -131,21 +230,36 @@ fn primary_with_address<'a>(
     let primary = servers.iter().find(|server| server.name() == *name)?;
     let server = probed_pods.answer_of(name.as_str()).ok()?;
     // Without a governing Service, it has only the name that its standbys use.
-    let mut streaming = topology.members.iter().filter(|one| one.receiving == Some(Known::Value(true)));
-    let host = primary.host.clone().or_else(|| streaming.find_map(|one| one.source.clone()))?;
+    let mut streaming = topology
+        .members
+        .iter()
+        .filter(|one| one.receiving == Some(Known::Value(true)));
+    let host = primary
+        .host
+        .clone()
+        .or_else(|| streaming.find_map(|one| one.source.clone()))?;
     Some((primary, (host, server.settings.port.clone()?)))
 }
 
 /// Commands and variables with which a pod template clones the primary.
-const CLONE_SETTINGS: &[&str] = &["pg_basebackup", "REPMGR_PRIMARY_HOST=", "_REPLICATION_MODE=slave"];
+const CLONE_SETTINGS: &[&str] = &[
+    "pg_basebackup",
+    "REPMGR_PRIMARY_HOST=",
+    "_REPLICATION_MODE=slave",
+];
 
-/// Refuses unless the template names a way to clone the primary. A script in an image or a mounted file may do anything.
+/// Refuses unless the template names a way to clone the primary. A script in an image or a mounted
+/// file may do anything.
 fn check_clones(launch_settings: &[String]) -> Option<Objection> {
-    let clones = launch_settings.iter().any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
+    let clones = launch_settings
+        .iter()
+        .any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
     (!clones).then(|| {
         let measured = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
-        Rule::SelfJoin.permanent(measured).limit(rule)
-            .hint("run `pg_basebackup` in an init container if the volume is empty; a script that does so already is not read, and needs the override")
+        Rule::SelfJoin.permanent(measured).limit(rule).hint(
+            "run `pg_basebackup` in an init container if the volume is empty; a script that does \
+             so already is not read, and needs the override",
+        )
     })
 }

@@ -1,7 +1,8 @@
 //! PostgreSQL with plain streaming replication.
 //!
-//! One `psql` call per pod runs one statement over the local socket and returns one JSON document (`probe.sql`).
-//! `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from PostgreSQL 15.18 and 17.11.
+//! One `psql` call per pod runs one statement over the local socket and returns one JSON document
+//! (`probe.sql`). `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from
+//! PostgreSQL 15.18 and 17.11.
 
 mod addition;
 mod findings;
@@ -22,18 +23,24 @@ use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter, RemovalMethod,
-    Restart, Resync,
+    AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter,
+    RemovalMethod, Restart, Resync,
 };
 use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
-pub(super) use promotion::{Failover, PromotionCheck, check_unlogged_tables, describe_data_loss, measure_data_loss};
+pub(super) use promotion::{
+    Failover, PromotionCheck, check_unlogged_tables, describe_data_loss, measure_data_loss,
+};
 pub(super) use recognise::container;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
 pub(super) use server::{ID as PROBE_ID, Server, probe};
 pub(super) use topology::{ProbedPod, ProbedPods, read_pods, topology};
 
 /// The script of `exec`.
-const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("console.sh")];
+const CONSOLE: &[&str] = &[
+    include_str!("../env_or_file.sh"),
+    include_str!("server.sh"),
+    include_str!("console.sh"),
+];
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -57,7 +64,11 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     role_probes: &[PROBE_ID],
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
-    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
+    operations: Operations {
+        pipes: operations::PIPES,
+        cleanups: operations::CLEANUPS,
+        ..operations::OPERATIONS
+    },
     fixed_settings: FixedSettings {
         memory: "shared_buffers, work_mem, effective_cache_size",
         cpu: "max_parallel_workers",
@@ -67,9 +78,14 @@ pub(super) const ENGINE: Engine = Engine {
         shutdown: Some(include_str!("fast-shutdown.sh")),
         ..Restart::PLAIN
     },
-    addition: AdditionMethod { joining: Joining::Steps(addition::addition), ..AdditionMethod::VERIFIED },
+    addition: AdditionMethod {
+        joining: Joining::Steps(addition::addition),
+        ..AdditionMethod::VERIFIED
+    },
     peer_ports: &[5432],
-    log_files: Some(r#""$PGDATA"/log/* "$PGDATA"/pg_log/* "$PGDATA"/../pg_log/* /var/log/postgresql/*.log"#),
+    log_files: Some(
+        r#""$PGDATA"/log/* "$PGDATA"/pg_log/* "$PGDATA"/../pg_log/* /var/log/postgresql/*.log"#,
+    ),
     ..Engine::UNKNOWN
 };
 
@@ -89,15 +105,28 @@ impl Recognition for Characteristics {
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);
     let mut topology = topology(&probed_pods);
-    topology.findings.extend(findings::missing_slots(workload, &probed_pods));
+    topology
+        .findings
+        .extend(findings::missing_slots(workload, &probed_pods));
     probed_pods.compare_primaries(topology, Server::unshared)
 }
 
 /// Finds a standby whose files would end its recovery after a restart.
-fn saved_as_primary(answers: &ProbeAnswers<'_>, _: &Workload, pod: &PodName, _: &ContainerName) -> Option<String> {
-    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+fn saved_as_primary(
+    answers: &ProbeAnswers<'_>,
+    _: &Workload,
+    pod: &PodName,
+    _: &ContainerName,
+) -> Option<String> {
+    let server = Server::read(
+        answers.outputs,
+        answers.pods.iter().find(|one| one.name() == *pod)?,
+    )
+    .ok()?;
     if server.has_standby_signal == Some(false) {
         return Some("its data directory has no standby.signal; create that file".to_owned());
     }
-    server.has_recovery_target?.then(|| "its configuration has a recovery_target; remove that setting".to_owned())
+    server
+        .has_recovery_target?
+        .then(|| "its configuration has a recovery_target; remove that setting".to_owned())
 }

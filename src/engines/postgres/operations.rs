@@ -9,25 +9,29 @@ use crate::plan::HELPER_INPUT;
 /// Seconds that the candidate waits for the end of the old primary's WAL.
 const WAL_END_TIMEOUT_SECONDS: u32 = 20;
 
-/// Size of a checkpoint record without padding: a header of 24 bytes, 2 bytes for the length, 88 bytes of data. Measured on
-/// PostgreSQL 15 and 17.
+/// Size of a checkpoint record without padding: a header of 24 bytes, 2 bytes for the length, 88
+/// bytes of data. Measured on PostgreSQL 15 and 17.
 const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
 
 /// Seconds that a promotion may take.
 const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
 
 /// Finds the container's own server, and defines the encoding of connection strings.
-const SERVER: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("hex.sh"));
+const SERVER: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("server.sh"),
+    include_str!("hex.sh")
+);
 
 operations! {
     CREATE_SLOTS = "postgres.create-slots" (Word) [Word] => |names| sql(&format!(
-        "SELECT pg_create_physical_replication_slot(required.name, true) FROM {} \
-         WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = required.name)",
+        "SELECT pg_create_physical_replication_slot(required.name, true) FROM {} WHERE NOT EXISTS \
+         (SELECT FROM pg_replication_slots WHERE slot_name = required.name)",
         required(names)
     ));
     DROP_SLOTS = "postgres.drop-slots" (Word) [Word] => |names| sql(&format!(
-        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots JOIN {} \
-         ON slot_name = required.name WHERE NOT active",
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots JOIN {} ON slot_name \
+         = required.name WHERE NOT active",
         required(names)
     ));
     SET_SYNC_STANDBYS = "postgres.set-sync-standbys" (Optional(&Text))
@@ -46,7 +50,8 @@ operations! {
     DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()
         => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
     PROMOTE = "postgres.promote" () => |_| promote_after("");
-    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())");
+    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), \
+        pg_last_wal_replay_lsn())");
     PROMOTE_AFTER_SHUTDOWN = "postgres.promote-after-shutdown" () => |_| promote_at_wal_end("NULL::pg_lsn");
     CANCEL_PROMOTION = "postgres.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_PRIMARY = "postgres.change-primary" (Host, Number, Optional(&Word))
@@ -86,8 +91,12 @@ pub(super) const CLEANUPS: &[Definition] = &[DROP_SLOTS, RESTORE_SYNC_STANDBYS];
 
 /// A script that prepares the data directory of a standby in a helper pod.
 fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
-    let parts =
-        [SERVER, include_str!("promotion/connect-helper.sh"), text, include_str!("promotion/finish-standby.sh")];
+    let parts = [
+        SERVER,
+        include_str!("promotion/connect-helper.sh"),
+        text,
+        include_str!("promotion/finish-standby.sh"),
+    ];
     let (common, own) = args.split_at(4);
     change_argv(&parts.concat(), &[common, &[HELPER_INPUT], own].concat())
 }
@@ -117,8 +126,13 @@ fn promote_at_wal_end(earliest: &str) -> Vec<String> {
 
 /// Promotes a standby after the statements `wait`.
 fn promote_after(wait: &str) -> Vec<String> {
-    let promote = include_str!("promotion/promote.sql").replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
-    let [wait, promote] =
-        [wait, &promote].map(|text| text.replace("{end conflicts}", include_str!("promotion/end-conflicts.sql")));
+    let promote = include_str!("promotion/promote.sql")
+        .replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
+    let [wait, promote] = [wait, &promote].map(|text| {
+        text.replace(
+            "{end conflicts}",
+            include_str!("promotion/end-conflicts.sql"),
+        )
+    });
     script(include_str!("promotion/promote.sh"), &[&wait, &promote])
 }

@@ -1,4 +1,5 @@
-//! Pgpool-II in front of PostgreSQL. It keeps its own state of the members, so only a connection through it shows where writes go.
+//! Pgpool-II in front of PostgreSQL. It keeps its own state of the members, so only a connection
+//! through it shows where writes go.
 
 use crate::engine::answer::one_line;
 use crate::engine::script::probe_argv;
@@ -7,19 +8,35 @@ use crate::model::{Answer, ContainerName, Probe, ProbeOutput};
 /// Identifies the output of the probe.
 const ID: &str = "pgpool";
 
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("pgpool.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("server.sh"),
+    include_str!("pgpool.sh")
+);
 
 /// The probe with which a member connects through a Service of Pgpool-II.
 pub fn probe(container: &ContainerName, service: &str) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[service]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[service]),
+    }
 }
 
-/// Why writes do not pass, if this is the output of [`probe`] and shows that. A refused login shows nothing: clients are other users.
+/// Why writes do not pass, if this is the output of [`probe`] and shows that. A refused login shows
+/// nothing: clients are other users.
 pub fn failure(output: &ProbeOutput) -> Option<String> {
-    let Answer::Ended { exit_code, stdout, stderr } = Some(&output.answer).filter(|_| output.id == ID)? else {
+    let Answer::Ended {
+        exit_code,
+        stdout,
+        stderr,
+    } = Some(&output.answer).filter(|_| output.id == ID)?
+    else {
         return None;
     };
-    let is_login = ["authentication", "password", "pg_hba", "pool_hba"].iter().any(|word| stderr.contains(word));
+    let is_login = ["authentication", "password", "pg_hba", "pool_hba"]
+        .iter()
+        .any(|word| stderr.contains(word));
     match (exit_code, stdout.trim()) {
         (0, "t") => Some("it sends them to a standby".to_owned()),
         (1 | 2, _) if !is_login => Answer::error_message(stderr).map(one_line),

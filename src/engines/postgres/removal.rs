@@ -1,4 +1,5 @@
-//! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
+//! Removal of a standby: no other standby may stream from it, and its replication slots are dropped
+//! afterwards.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,11 +11,15 @@ use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verd
 use crate::phrase::bytes;
 use crate::plan::{Check, Step, Timeout};
 
-/// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by default.
+/// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by
+/// default.
 const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
 
 /// Plans the removal of a standby.
-pub(in crate::engines) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+pub(in crate::engines) fn removal(
+    answers: &ProbeAnswers<'_>,
+    request: &RemovalRequest<'_>,
+) -> Removal {
     let topology = answers.topology;
     let member = topology.member(&request.name);
     Removal {
@@ -33,28 +38,45 @@ pub(in crate::engines) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalR
     }
 }
 
-/// After an undo, a member that streamed before must stream again: its pod is ready earlier than that.
+/// After an undo, a member that streamed before must stream again: its pod is ready earlier than
+/// that.
 pub(in crate::engines) fn streaming_check(member: &Member) -> Option<Check> {
     let is_receiving = member.receiving == Some(Known::Value(true));
     let pod = member.pod.as_str();
     is_receiving.then(|| RemovalCheck::Streams.of(pod, format!("{pod} receives WAL")))
 }
 
-/// Lists the slots that retain WAL for the member, each with the server that has it: the primary, and standbys that it
-/// streams from or once did.
+/// Lists the slots that retain WAL for the member, each with the server that has it: the primary,
+/// and standbys that it streams from or once did.
 fn member_slots(topology: &Topology, request: &RemovalRequest<'_>) -> Vec<(PodName, String)> {
-    let slot_name = topology.member(&request.name).and_then(|member| member.slot.clone());
-    let of_primary = topology.primaries().next().zip(slot_name).map(|(primary, name)| (primary.pod.clone(), name));
+    let slot_name = topology
+        .member(&request.name)
+        .and_then(|member| member.slot.clone());
+    let of_primary = topology
+        .primaries()
+        .next()
+        .zip(slot_name)
+        .map(|(primary, name)| (primary.pod.clone(), name));
     let is_standby = |pod: &PodName| {
-        topology.member(pod).is_some_and(|member| member.role == Known::Value(Role::Replica) && *pod != request.name)
+        topology.member(pod).is_some_and(|member| {
+            member.role == Known::Value(Role::Replica) && *pod != request.name
+        })
     };
-    let of_standbys =
-        topology.slots.iter().filter(|slot| slot.reader.as_ref() == Some(&request.name) && is_standby(&slot.pod));
-    of_primary.into_iter().chain(of_standbys.map(|slot| (slot.pod.clone(), slot.name.clone()))).collect()
+    let of_standbys = topology
+        .slots
+        .iter()
+        .filter(|slot| slot.reader.as_ref() == Some(&request.name) && is_standby(&slot.pod));
+    of_primary
+        .into_iter()
+        .chain(of_standbys.map(|slot| (slot.pod.clone(), slot.name.clone())))
+        .collect()
 }
 
 /// The reasons against the removal of a standby.
-pub(in crate::engines) fn objections(answers: &ProbeAnswers<'_>, member: &Member) -> Vec<Objection> {
+pub(in crate::engines) fn objections(
+    answers: &ProbeAnswers<'_>,
+    member: &Member,
+) -> Vec<Objection> {
     let hint = "make them replicate from the primary first (`primary_conninfo`)";
     check_no_followers(answers, &member.pod, hint)
         .into_iter()
@@ -64,42 +86,93 @@ pub(in crate::engines) fn objections(answers: &ProbeAnswers<'_>, member: &Member
 
 fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
     let (primary, ahead) = super::findings::wal_ahead(topology, member)?;
-    let measured = format!("{} has {} of WAL that {primary} does not have", member.pod, bytes(ahead));
+    let measured = format!(
+        "{} has {} of WAL that {primary} does not have",
+        member.pod,
+        bytes(ahead)
+    );
     let rule = "a member that may have unreplicated transactions cannot be removed";
     let objection = Rule::History.permanent(measured).limit(rule);
-    Some(objection.hint("save the data that you need from it first").under(Rule::Diverged))
+    Some(
+        objection
+            .hint("save the data that you need from it first")
+            .under(Rule::Diverged),
+    )
 }
 
 fn check_external_slot(topology: &Topology, member: &Member) -> Option<Objection> {
-    let upstream =
-        topology.upstream.as_ref().filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
-    let measured = format!("{} streams from {upstream}, where its replication slot cannot be dropped", member.pod);
-    let objection = Rule::Upstream.permanent(measured).limit("an unused slot retains WAL until the disk is full");
+    let upstream = topology
+        .upstream
+        .as_ref()
+        .filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
+    let measured = format!(
+        "{} streams from {upstream}, where its replication slot cannot be dropped",
+        member.pod
+    );
+    let objection = Rule::Upstream
+        .permanent(measured)
+        .limit("an unused slot retains WAL until the disk is full");
     Some(objection.hint("use `kubectl scale`, then drop any slot on that server"))
 }
 
-/// repmgr elects a primary with a majority of the registered nodes, and this program does not unregister one.
+/// repmgr elects a primary with a majority of the registered nodes, and this program does not
+/// unregister one.
 fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
-    let mut variables = request.workload.template.containers.iter().flat_map(|container| &container.env_names);
-    (!request.remaining.is_empty() && variables.any(|name| name.starts_with("REPMGR_"))).then(|| {
-        let rule = "a failover needs a majority of the registered nodes";
-        Rule::Tolerance
-            .permanent("repmgr would still count the removed node")
-            .limit(rule)
-            .hint("run `repmgr standby unregister --node-id ID` on the primary right after the removal")
-    })
+    let mut variables = request
+        .workload
+        .template
+        .containers
+        .iter()
+        .flat_map(|container| &container.env_names);
+    (!request.remaining.is_empty() && variables.any(|name| name.starts_with("REPMGR_"))).then(
+        || {
+            let rule = "a failover needs a majority of the registered nodes";
+            Rule::Tolerance
+                .permanent("repmgr would still count the removed node")
+                .limit(rule)
+                .hint(
+                    "run `repmgr standby unregister --node-id ID` on the primary right after the \
+                     removal",
+                )
+        },
+    )
 }
 
 /// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.
 fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Option<Step> {
     let server = request.remaining_server(upstream)?;
-    let check =
-        |condition: RemovalCheck, state| condition.of(upstream.as_str(), format!("slot {name} {state} on {upstream}"));
-    let inactive = check(RemovalCheck::SlotInactive { slot: name.to_owned() }, "is inactive");
-    let dropped = check(RemovalCheck::SlotDropped { slot: name.to_owned() }, "is dropped");
-    let exists = check(RemovalCheck::SlotExists { slot: name.to_owned() }, "exists");
-    let drop = server.command(format!("drop replication slot {name} on {upstream}"), DROP_SLOTS.with(&[name]));
-    let create = server.command(format!("recreate replication slot {name} on {upstream}"), CREATE_SLOTS.with(&[name]));
+    let check = |condition: RemovalCheck, state| {
+        condition.of(
+            upstream.as_str(),
+            format!("slot {name} {state} on {upstream}"),
+        )
+    };
+    let inactive = check(
+        RemovalCheck::SlotInactive {
+            slot: name.to_owned(),
+        },
+        "is inactive",
+    );
+    let dropped = check(
+        RemovalCheck::SlotDropped {
+            slot: name.to_owned(),
+        },
+        "is dropped",
+    );
+    let exists = check(
+        RemovalCheck::SlotExists {
+            slot: name.to_owned(),
+        },
+        "exists",
+    );
+    let drop = server.command(
+        format!("drop replication slot {name} on {upstream}"),
+        DROP_SLOTS.with(&[name]),
+    );
+    let create = server.command(
+        format!("recreate replication slot {name} on {upstream}"),
+        CREATE_SLOTS.with(&[name]),
+    );
     Some(Step {
         requires: vec![inactive],
         ..Step::observed(drop, dropped, observed_undo(create, exists), SLOT_TIMEOUT)
@@ -122,19 +195,28 @@ impl Condition for RemovalCheck {
         let Some(member) = topology.member(&pod.into()) else {
             return Verdict::unknown(format!("pod {pod} not found"));
         };
-        let find = |name: &str| topology.slots.iter().find(|slot| slot.name == name && slot.pod == member.pod);
+        let find = |name: &str| {
+            topology
+                .slots
+                .iter()
+                .find(|slot| slot.name == name && slot.pod == member.pod)
+        };
         match (self, member.role.why()) {
             (Self::Streams, _) => judge_streaming(member),
-            (_, Some(why)) => Verdict::unknown(format!("replication slots of {pod} are unknown ({why})")),
+            (_, Some(why)) => {
+                Verdict::unknown(format!("replication slots of {pod} are unknown ({why})"))
+            }
             (Self::SlotInactive { slot }, None) => {
-                holds_if(find(slot).is_none_or(|one| !one.active), || format!("slot {slot} is still active on {pod}"))
+                holds_if(find(slot).is_none_or(|one| !one.active), || {
+                    format!("slot {slot} is still active on {pod}")
+                })
             }
-            (Self::SlotDropped { slot }, None) => {
-                holds_if(find(slot).is_none(), || format!("slot {slot} still exists on {pod}"))
-            }
-            (Self::SlotExists { slot }, None) => {
-                holds_if(find(slot).is_some(), || format!("slot {slot} does not exist on {pod}"))
-            }
+            (Self::SlotDropped { slot }, None) => holds_if(find(slot).is_none(), || {
+                format!("slot {slot} still exists on {pod}")
+            }),
+            (Self::SlotExists { slot }, None) => holds_if(find(slot).is_some(), || {
+                format!("slot {slot} does not exist on {pod}")
+            }),
         }
     }
 }
@@ -144,10 +226,14 @@ fn judge_streaming(member: &Member) -> Verdict {
     match (&member.role, &member.receiving) {
         (Known::Value(Role::Primary), _) => Verdict::broken(format!("{pod} is now a primary")),
         (_, Some(Known::Value(true))) => Verdict::Holds,
-        (_, Some(Known::Value(false))) => Verdict::not_yet(format!("{pod} does not receive WAL yet")),
+        (_, Some(Known::Value(false))) => {
+            Verdict::not_yet(format!("{pod} does not receive WAL yet"))
+        }
         (Known::Unknown(why), _) | (_, Some(Known::Unknown(why))) => {
             Verdict::unknown(format!("it is unknown whether {pod} receives WAL ({why})"))
         }
-        (Known::Value(_), None) => Verdict::unknown(format!("it is unknown whether {pod} receives WAL")),
+        (Known::Value(_), None) => {
+            Verdict::unknown(format!("it is unknown whether {pod} receives WAL"))
+        }
     }
 }

@@ -13,17 +13,26 @@ use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
 pub(in crate::engines) const ID: &str = "postgres";
 
 /// Finds the server, user and password inside the container, and runs `psql`.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("server.sh"),
+    include_str!("probe.sh")
+);
 
 /// Returns one JSON document on one line.
 const STATEMENT: &str = include_str!("probe.sql");
 
 /// Builds the query: one process in the container, one connection, one request.
 pub(in crate::engines) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[STATEMENT]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[STATEMENT]),
+    }
 }
 
-/// The document that `probe.sql` returns. A missing field means that it could not be read, never zero.
+/// The document that `probe.sql` returns. A missing field means that it could not be read, never
+/// zero.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(in crate::engines) struct Server {
     /// `server_version`, such as "15.18 (Debian 15.18-0+deb12u1)".
@@ -62,9 +71,11 @@ pub(in crate::engines) struct Server {
     pub(super) primary_host: Option<String>,
     /// Whether `restore_command` is set. The command itself may contain a password.
     pub(super) has_restore_command: Option<bool>,
-    /// Whether a standby still has the file that makes it start as one. Only superusers can see that.
+    /// Whether a standby still has the file that makes it start as one. Only superusers can see
+    /// that.
     pub(super) has_standby_signal: Option<bool>,
-    /// Whether the configuration files of a standby end its recovery at a target. Only superusers can see that.
+    /// Whether the configuration files of a standby end its recovery at a target. Only superusers
+    /// can see that.
     pub(super) has_recovery_target: Option<bool>,
     /// Age of the last replayed transaction, in milliseconds by the standby's clock.
     pub(super) replay_age_ms: Option<i64>,
@@ -80,7 +91,8 @@ pub(in crate::engines) struct Server {
     sessions: Option<BTreeMap<String, u32>>,
     /// Selected settings.
     pub(super) settings: Settings,
-    /// Some of the settings that come from a file in the data directory, and therefore move with its volume.
+    /// Some of the settings that come from a file in the data directory, and therefore move with
+    /// its volume.
     volume_settings: Option<Vec<String>>,
     /// Prepared transactions.
     pub(super) prepared: Option<Prepared>,
@@ -111,7 +123,8 @@ pub(super) struct Receiver {
     pub(super) sender_host: Option<String>,
 }
 
-/// A row of `pg_stat_replication`; users without `pg_monitor` see only its `pid`, user and `application_name`.
+/// A row of `pg_stat_replication`; users without `pg_monitor` see only its `pid`, user and
+/// `application_name`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Standby {
     /// The walsender's process id.
@@ -143,9 +156,11 @@ pub(super) struct SlotRow {
     pub(super) active_pid: Option<i64>,
     /// `reserved`, `extended`, `unreserved` or `lost`; since PostgreSQL 13.
     pub(super) wal_status: Option<String>,
-    /// WAL in bytes until `max_slot_wal_keep_size` invalidates the slot; since PostgreSQL 13, `None` without that limit.
+    /// WAL in bytes until `max_slot_wal_keep_size` invalidates the slot; since PostgreSQL 13,
+    /// `None` without that limit.
     pub(super) safe_wal_size: Option<i64>,
-    /// WAL in bytes that the slot retains; can be negative, because its position and the end of WAL are read separately.
+    /// WAL in bytes that the slot retains; can be negative, because its position and the end of WAL
+    /// are read separately.
     pub(super) retained_bytes: Option<i64>,
 }
 
@@ -211,18 +226,29 @@ pub(super) struct Archiver {
 
 impl Server {
     pub(super) fn has_on_volume(&self, setting: &str) -> bool {
-        self.volume_settings.iter().flatten().any(|name| name == setting)
+        self.volume_settings
+            .iter()
+            .flatten()
+            .any(|name| name == setting)
     }
 
     /// Whether it sends a base backup now.
     pub(super) fn is_backed_up(&self) -> bool {
-        self.standbys.iter().any(|row| row.state.as_deref() == Some("backup"))
+        self.standbys
+            .iter()
+            .any(|row| row.state.as_deref() == Some("backup"))
     }
 
     /// The host from which a standby is streaming.
     pub(super) fn streaming_from(&self) -> Option<&str> {
-        let receiver = self.wal_receiver.as_ref().filter(|one| one.status.as_deref() == Some("streaming"))?;
-        receiver.sender_host.as_deref().or(self.primary_host.as_deref())
+        let receiver = self
+            .wal_receiver
+            .as_ref()
+            .filter(|one| one.status.as_deref() == Some("streaming"))?;
+        receiver
+            .sender_host
+            .as_deref()
+            .or(self.primary_host.as_deref())
     }
 
     /// Reads the output of one pod; incomplete output is an error.
@@ -231,10 +257,12 @@ impl Server {
         if text.is_empty() {
             return Err("empty output".to_owned());
         }
-        serde_json::from_str(text).map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
+        serde_json::from_str(text)
+            .map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
     }
 
-    /// Returns the end of the server's WAL. On a standby that includes received WAL: it is replayed before a promotion.
+    /// Returns the end of the server's WAL. On a standby that includes received WAL: it is replayed
+    /// before a promotion.
     pub(super) fn wal_end(&self) -> Option<Lsn> {
         match (self.in_recovery, self.receive_lsn) {
             (false, _) => self.current_lsn,
@@ -246,47 +274,79 @@ impl Server {
 
     /// Returns the slot that its WAL receiver uses.
     pub(super) fn slot(&self) -> Option<&str> {
-        self.wal_receiver.as_ref()?.slot_name.as_deref().filter(|name| !name.is_empty())
+        self.wal_receiver
+            .as_ref()?
+            .slot_name
+            .as_deref()
+            .filter(|name| !name.is_empty())
     }
 
     /// Returns the major version.
     pub(super) fn major(&self) -> Option<u32> {
-        self.settings.server_version_num.as_deref()?.parse::<u32>().ok().map(|number| number / 10_000)
+        self.settings
+            .server_version_num
+            .as_deref()?
+            .parse::<u32>()
+            .ok()
+            .map(|number| number / 10_000)
     }
 
-    /// Counts the WAL files that wait for the archiver; `None` if archiving is off or its state is unknown.
+    /// Counts the WAL files that wait for the archiver; `None` if archiving is off or its state is
+    /// unknown.
     pub(super) fn unarchived_files(&self) -> Option<u64> {
         let is_enabled = matches!(self.settings.archive_mode.as_deref(), Some("on" | "always"));
-        let archived = segment(self.archiver.as_ref().filter(|_| is_enabled)?.last_archived_wal.as_deref()?)?;
+        let archived = segment(
+            self.archiver
+                .as_ref()
+                .filter(|_| is_enabled)?
+                .last_archived_wal
+                .as_deref()?,
+        )?;
         let current = segment(self.wal_file.as_deref()?)?;
         Some(current.saturating_sub(archived).saturating_sub(1))
     }
 
     /// Returns the version without the package's suffix.
     pub(super) fn short_version(&self) -> &str {
-        self.version.split_whitespace().next().unwrap_or(&self.version)
+        self.version
+            .split_whitespace()
+            .next()
+            .unwrap_or(&self.version)
     }
 
     /// Returns the current timeline.
     ///
-    /// On a primary, that of its WAL file. On a standby, the highest of four sources: each can be outdated, none is ever
-    /// ahead.
+    /// On a primary, that of its WAL file. On a standby, the highest of four sources: each can be
+    /// outdated, none is ever ahead.
     pub(super) fn timeline(&self) -> Option<u32> {
-        let of_file = self.wal_file.as_deref().and_then(|file| u32::from_str_radix(file.get(..8)?, 16).ok());
+        let of_file = self
+            .wal_file
+            .as_deref()
+            .and_then(|file| u32::from_str_radix(file.get(..8)?, 16).ok());
         if !self.in_recovery {
             return of_file;
         }
-        let received = self.wal_receiver.as_ref().and_then(|receiver| receiver.received_tli);
-        [received, of_file, self.recovery_timeline, self.checkpoint_timeline]
-            .into_iter()
-            .flatten()
-            .max()
-            .filter(|timeline| *timeline > 0)
+        let received = self
+            .wal_receiver
+            .as_ref()
+            .and_then(|receiver| receiver.received_tli);
+        [
+            received,
+            of_file,
+            self.recovery_timeline,
+            self.checkpoint_timeline,
+        ]
+        .into_iter()
+        .flatten()
+        .max()
+        .filter(|timeline| *timeline > 0)
     }
 
     /// Counts client sessions; unknown if the user may not see them or `track_activities` is off.
     pub(super) fn count_sessions(&self) -> Known<Sessions> {
-        let Some(states) = self.sessions.as_ref() else { return Known::unknown("sessions not reported") };
+        let Some(states) = self.sessions.as_ref() else {
+            return Known::unknown("sessions not reported");
+        };
         if !self.sees_all {
             return Known::unknown(self.permission_error("pg_stat_activity"));
         }
@@ -297,7 +357,9 @@ impl Server {
         for (state, number) in states {
             match state.as_str() {
                 "idle" => sessions.idle += number,
-                "idle in transaction" | "idle in transaction (aborted)" => sessions.idle_in_transaction += number,
+                "idle in transaction" | "idle in transaction (aborted)" => {
+                    sessions.idle_in_transaction += number
+                }
                 _ => sessions.active += number,
             }
         }
@@ -306,12 +368,19 @@ impl Server {
 
     /// Explains that the user cannot read all of a view.
     pub(super) fn permission_error(&self, view: &str) -> String {
-        format!("user {} cannot read {view}: it lacks role `pg_monitor`", answer::one_line(&self.user))
+        format!(
+            "user {} cannot read {view}: it lacks role `pg_monitor`",
+            answer::one_line(&self.user)
+        )
     }
 
     /// Whether a walsender serves a logical slot.
     pub(super) fn is_logical_walsender(&self, pid: Option<i64>) -> bool {
-        pid.is_some() && self.slots.iter().any(|slot| slot.slot_type == "logical" && slot.active_pid == pid)
+        pid.is_some()
+            && self
+                .slots
+                .iter()
+                .any(|slot| slot.slot_type == "logical" && slot.active_pid == pid)
     }
 }
 
@@ -349,16 +418,25 @@ impl Server {
     /// The position at which this primary has left the timeline of another server.
     pub(super) fn fork_from(&self, older: &Self) -> Option<Lsn> {
         let start = format!("{} ", older.timeline()?);
-        let end = self.history.as_ref()?.split(',').find_map(|entry| entry.strip_prefix(&start))?;
+        let end = self
+            .history
+            .as_ref()?
+            .split(',')
+            .find_map(|entry| entry.strip_prefix(&start))?;
         end.to_owned().try_into().ok()
     }
 
     /// Describes the WAL that a primary on another timeline of the same database lacks.
     pub(super) fn unshared(&self, other: &Self) -> Option<String> {
-        let (newer, older) = if self.timeline()? > other.timeline()? { (self, other) } else { (other, self) };
+        let (newer, older) = if self.timeline()? > other.timeline()? {
+            (self, other)
+        } else {
+            (other, self)
+        };
         let fork = newer.fork_from(older)?;
         let bytes = self.current_lsn?.0.saturating_sub(fork.0);
-        (self.system_identifier == other.system_identifier).then(|| format!("{} of WAL", crate::phrase::bytes(bytes)))
+        (self.system_identifier == other.system_identifier)
+            .then(|| format!("{} of WAL", crate::phrase::bytes(bytes)))
     }
 }
 

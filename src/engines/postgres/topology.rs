@@ -7,8 +7,8 @@ use super::{findings, sync};
 use crate::engine::answer::one_line;
 use crate::engine::probed;
 use crate::model::{
-    Authority, Known, Lag, Member, Objection, Pod, PodName, ProbeOutput, Role, Rule, Slot, SyncRule, SyncState,
-    Topology,
+    Authority, Known, Lag, Member, Objection, Pod, PodName, ProbeOutput, Role, Rule, Slot,
+    SyncRule, SyncState, Topology,
 };
 
 /// Programs that read WAL from a server without being standbys.
@@ -26,12 +26,16 @@ pub(in crate::engines) struct Details {
     pub(in crate::engines) alias: Option<String>,
 }
 
-pub(in crate::engines) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
+pub(in crate::engines) fn read_pods<'a>(
+    pods: &[&'a Pod],
+    outputs: &[&ProbeOutput],
+) -> ProbedPods<'a> {
     probed::parse(pods, outputs, Server::read).with_details(|_| Details { alias: None })
 }
 
 impl ProbedPod<'_> {
-    /// Whether this pod is the standby of that name; slots and some setups replace dashes with underscores.
+    /// Whether this pod is the standby of that name; slots and some setups replace dashes with
+    /// underscores.
     pub(in crate::engines) fn has_name(&self, name: &str) -> bool {
         let pod = self.pod.meta.name.as_str();
         name == pod || name == pod.replace('-', "_") || self.details.alias.as_deref() == Some(name)
@@ -44,7 +48,11 @@ impl ProbedPod<'_> {
 
     /// Whether the server has that `cluster_name`: the default `application_name` of a standby.
     fn has_cluster_name(&self, name: &str) -> bool {
-        let own = self.server.as_ref().ok().and_then(|server| server.settings.cluster_name.as_deref());
+        let own = self
+            .server
+            .as_ref()
+            .ok()
+            .and_then(|server| server.settings.cluster_name.as_deref());
         !name.is_empty() && own == Some(name)
     }
 }
@@ -57,17 +65,28 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let primary = primary(probed_pods);
     let sync = primary.as_ref().ok().and_then(|server| sync::rule(server));
     let members = probed_pods.iter().map(|probed| {
-        let row = primary.as_ref().ok().and_then(|server| find_replication_row(server, probed, probed_pods));
+        let row = primary
+            .as_ref()
+            .ok()
+            .and_then(|server| find_replication_row(server, probed, probed_pods));
         match &probed.server {
             Ok(server) => member(probed, server, &primary, row, sync.as_ref()),
             Err(why) => unresponsive_member(probed, why, &primary, row, sync.as_ref()),
         }
     });
     let optional_sync = primary.as_ref().ok().and_then(|server| {
-        let is_row_of =
-            |row, probed| find_replication_row(server, probed, probed_pods).is_some_and(|own| std::ptr::eq(own, row));
+        let is_row_of = |row, probed| {
+            find_replication_row(server, probed, probed_pods)
+                .is_some_and(|own| std::ptr::eq(own, row))
+        };
         sync::optional_part(server, |row| {
-            Some(probed_pods.iter().find(|probed| is_row_of(std::ptr::from_ref(row), probed))?.pod.name())
+            Some(
+                probed_pods
+                    .iter()
+                    .find(|probed| is_row_of(std::ptr::from_ref(row), probed))?
+                    .pod
+                    .name(),
+            )
         })
     });
     let upstream = upstream(probed_pods);
@@ -76,7 +95,10 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
         has_lost_majority: false,
         version: version(probed_pods, &primary),
         members: members.collect(),
-        slots: probed_pods.responding().flat_map(|(probed, server)| slots(probed.pod, server, probed_pods)).collect(),
+        slots: probed_pods
+            .responding()
+            .flat_map(|(probed, server)| slots(probed.pod, server, probed_pods))
+            .collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
         member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
@@ -84,26 +106,48 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
         upstream,
         title: None,
         parts: Vec::from_iter(optional_sync),
-        objections: probed_pods.responding().filter_map(running_backup).collect(),
+        objections: probed_pods
+            .responding()
+            .filter_map(running_backup)
+            .collect(),
         findings: probed_pods
             .responding()
             .flat_map(|(probed, server)| findings::server_findings(probed.pod, server))
             .collect(),
         sync,
     };
-    topology.findings.extend(findings::primary_behind(&topology));
-    topology.findings.extend(primary.ok().and_then(|primary| findings::hidden_primary(primary, probed_pods)));
+    topology
+        .findings
+        .extend(findings::primary_behind(&topology));
+    topology.findings.extend(
+        primary
+            .ok()
+            .and_then(|primary| findings::hidden_primary(primary, probed_pods)),
+    );
     topology
 }
 
 /// Stopping a server aborts its base backups.
 fn running_backup((probed, server): (&ProbedPod<'_>, &Server)) -> Option<Objection> {
-    server.is_backed_up().then(|| Rule::Backup.transient("a base backup of it is running").about(probed.pod.name()))
+    server.is_backed_up().then(|| {
+        Rule::Backup
+            .transient("a base backup of it is running")
+            .about(probed.pod.name())
+    })
 }
 
-/// Returns the server outside the database from which a standby streams, if no member is or might be a primary.
+/// Returns the server outside the database from which a standby streams, if no member is or might
+/// be a primary.
 fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
-    probed_pods.iter().all(|probed| probed.server.as_ref().is_ok_and(|server| server.in_recovery)).then_some(())?;
+    probed_pods
+        .iter()
+        .all(|probed| {
+            probed
+                .server
+                .as_ref()
+                .is_ok_and(|server| server.in_recovery)
+        })
+        .then_some(())?;
     probed_pods.iter().find_map(|probed| {
         let host = probed.server()?.streaming_from()?;
         // The host may be a Service that leads to a member.
@@ -116,10 +160,15 @@ fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
 
 /// Finds the primary; an error if there is none or more than one.
 fn primary<'s>(probed_pods: &'s ProbedPods<'_>) -> Primary<'s> {
-    let found: Vec<_> = probed_pods.servers().filter(|server| !server.in_recovery).collect();
+    let found: Vec<_> = probed_pods
+        .servers()
+        .filter(|server| !server.in_recovery)
+        .collect();
     match found.as_slice() {
         [one] => Ok(*one),
-        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no primary responded".to_owned()),
+        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => {
+            Err("no primary responded".to_owned())
+        }
         [] => Err("no primary".to_owned()),
         several => Err(format!("{} primaries", several.len())),
     }
@@ -142,11 +191,20 @@ fn member(
     sync: Option<&SyncRule>,
 ) -> Member {
     let mut member = Member {
-        role: Known::Value(if server.in_recovery { Role::Replica } else { Role::Primary }),
+        role: Known::Value(if server.in_recovery {
+            Role::Replica
+        } else {
+            Role::Primary
+        }),
         name: name(probed),
         replay_paused: server.replay_paused.unwrap_or_default(),
         timeline: server.timeline(),
-        position: if server.in_recovery { server.replay_lsn } else { server.current_lsn }.map(|lsn| lsn.to_string()),
+        position: if server.in_recovery {
+            server.replay_lsn
+        } else {
+            server.current_lsn
+        }
+        .map(|lsn| lsn.to_string()),
         sessions: server.count_sessions(),
         system_id: server.system_identifier.clone(),
         data_directory: server.settings.data_directory.clone(),
@@ -186,10 +244,13 @@ fn unresponsive_member(
     }
 }
 
-/// Finds the primary's slot for a member: the slot that its WAL receiver uses, else the slot of its name.
+/// Finds the primary's slot for a member: the slot that its WAL receiver uses, else the slot of its
+/// name.
 fn slot_of(probed: &ProbedPod<'_>, primary: &Primary<'_>) -> Option<String> {
     let slots = &primary.as_ref().ok()?.slots;
-    let reported = probed.server().and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
+    let reported = probed
+        .server()
+        .and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
     let reads = |slot: &&SlotRow| match reported.filter(|name| !name.is_empty()) {
         Some(name) => slot.slot_name == name,
         None => slot.slot_type == "physical" && probed.has_name(&slot.slot_name),
@@ -199,16 +260,30 @@ fn slot_of(probed: &ProbedPod<'_>, primary: &Primary<'_>) -> Option<String> {
 
 /// Returns the name in the cluster manager if it differs from the pod's.
 fn name(probed: &ProbedPod<'_>) -> Option<String> {
-    probed.details.alias.clone().filter(|alias| *alias != probed.pod.meta.name)
+    probed
+        .details
+        .alias
+        .clone()
+        .filter(|alias| *alias != probed.pod.meta.name)
 }
 
 /// Whether a standby receives the primary's WAL.
 ///
-/// A diverged standby can keep a WAL receiver that waits, or that streams an old timeline from another standby.
+/// A diverged standby can keep a WAL receiver that waits, or that streams an old timeline from
+/// another standby.
 fn receiving(server: &Server, primary: &Primary<'_>) -> Known<bool> {
-    let Some(receiver) = &server.wal_receiver else { return Known::Value(false) };
-    let Some(status) = &receiver.status else { return Known::unknown(server.permission_error("pg_stat_wal_receiver")) };
-    Known::Value(status == "streaming" && primary.as_ref().map_or(true, |primary| !timelines_differ(server, primary)))
+    let Some(receiver) = &server.wal_receiver else {
+        return Known::Value(false);
+    };
+    let Some(status) = &receiver.status else {
+        return Known::unknown(server.permission_error("pg_stat_wal_receiver"));
+    };
+    Known::Value(
+        status == "streaming"
+            && primary
+                .as_ref()
+                .map_or(true, |primary| !timelines_differ(server, primary)),
+    )
 }
 
 fn timelines_differ(server: &Server, primary: &Server) -> bool {
@@ -221,9 +296,15 @@ fn system_ids_differ(server: &Server, primary: &Server) -> bool {
 
 /// Computes the lag of a standby.
 ///
-/// The servers are queried one after another: a standby queried after the primary can be ahead of it, which counts as 0. It is
-/// really ahead if the primary has not sent that WAL, for example after it was restored from an older volume.
-fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Option<&Standby>) -> Lag {
+/// The servers are queried one after another: a standby queried after the primary can be ahead of
+/// it, which counts as 0. It is really ahead if the primary has not sent that WAL, for example
+/// after it was restored from an older volume.
+fn lag(
+    server: &Server,
+    primary: &Primary<'_>,
+    receiving: &Known<bool>,
+    row: Option<&Standby>,
+) -> Lag {
     let primary = match comparable_primary(server, primary, receiving) {
         Ok(primary) => primary,
         Err(why) => return Lag::unknown(why),
@@ -232,21 +313,36 @@ fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Opt
         let why = "no WAL position reported";
         return Lag::unknown(why);
     };
-    let is_unsent =
-        row.map_or(primary.standbys.is_empty(), |row| row.sent_lsn.is_some_and(|sent| row.replay_lsn > Some(sent)));
+    let is_unsent = row.map_or(primary.standbys.is_empty(), |row| {
+        row.sent_lsn.is_some_and(|sent| row.replay_lsn > Some(sent))
+    });
     if replayed > written && is_unsent {
-        let why = format!("{} ahead of the primary", crate::phrase::bytes(replayed.0 - written.0));
+        let why = format!(
+            "{} ahead of the primary",
+            crate::phrase::bytes(replayed.0 - written.0)
+        );
         return Lag::unknown(why);
     }
-    Lag::new(Known::Value(written.0.saturating_sub(replayed.0)), delay(server, primary, row))
+    Lag::new(
+        Known::Value(written.0.saturating_sub(replayed.0)),
+        delay(server, primary, row),
+    )
 }
 
 /// Returns the primary if its WAL position can be compared with the standby's.
-fn comparable_primary<'p>(server: &Server, primary: &Primary<'p>, receiving: &Known<bool>) -> Primary<'p> {
+fn comparable_primary<'p>(
+    server: &Server,
+    primary: &Primary<'p>,
+    receiving: &Known<bool>,
+) -> Primary<'p> {
     let primary = primary.clone()?;
     match (server.timeline(), primary.timeline(), receiving) {
-        _ if system_ids_differ(server, primary) => Err("system identifier differs from the primary's".to_owned()),
-        (Some(own), Some(other), _) if own != other => Err(format!("on timeline {own}, the primary on {other}")),
+        _ if system_ids_differ(server, primary) => {
+            Err("system identifier differs from the primary's".to_owned())
+        }
+        (Some(own), Some(other), _) if own != other => {
+            Err(format!("on timeline {own}, the primary on {other}"))
+        }
         // The last WAL position of a disconnected standby does not show the current lag.
         (_, _, Known::Value(false)) => Err("disconnected".to_owned()),
         (_, _, Known::Unknown(why)) => Err(why.clone()),
@@ -254,23 +350,38 @@ fn comparable_primary<'p>(server: &Server, primary: &Primary<'p>, receiving: &Kn
     }
 }
 
-/// Returns the age of the last transaction that a streaming standby has replayed; 0 once it has replayed all WAL.
+/// Returns the age of the last transaction that a streaming standby has replayed; 0 once it has
+/// replayed all WAL.
 ///
-/// All WAL is what the primary had flushed. Without this rule, the delay would grow on an idle cluster.
+/// All WAL is what the primary had flushed. Without this rule, the delay would grow on an idle
+/// cluster.
 fn delay(server: &Server, primary: &Server, row: Option<&Standby>) -> Known<u64> {
     let has_all = |replayed| primary.flush_lsn.is_some_and(|flushed| replayed >= flushed);
-    if [server.replay_lsn, row.and_then(|row| row.replay_lsn)].into_iter().flatten().any(has_all) {
+    if [server.replay_lsn, row.and_then(|row| row.replay_lsn)]
+        .into_iter()
+        .flatten()
+        .any(has_all)
+    {
         return Known::Value(0);
     }
-    let age = server.replay_age_ms.map(|age| u64::try_from(age).unwrap_or_default());
+    let age = server
+        .replay_age_ms
+        .map(|age| u64::try_from(age).unwrap_or_default());
     Known::or_unknown(age, "no transaction replayed since the server started")
 }
 
 /// Returns the replication state: the primary's view while connected, because it is more precise.
 fn replication(server: &Server, receiving: &Known<bool>, row: Option<&Standby>) -> Option<String> {
-    let own = server.wal_receiver.as_ref().and_then(|receiver| receiver.status.clone());
+    let own = server
+        .wal_receiver
+        .as_ref()
+        .and_then(|receiver| receiver.status.clone());
     let on_primary = row.and_then(|row| row.state.clone());
-    if *receiving == Known::Value(false) { own } else { on_primary.or(own) }
+    if *receiving == Known::Value(false) {
+        own
+    } else {
+        on_primary.or(own)
+    }
 }
 
 /// Whether commits wait for a standby; without `synchronous_standby_names` they never do.
@@ -295,20 +406,29 @@ fn find_replication_row<'s>(
 ) -> Option<&'s Standby> {
     let serves = |row: &&Standby| {
         is_member(primary, row)
-            && find_standby_pod(row, probed_pods).is_some_and(|owner| owner.pod.meta.name == probed.pod.meta.name)
+            && find_standby_pod(row, probed_pods)
+                .is_some_and(|owner| owner.pod.meta.name == probed.pod.meta.name)
     };
     primary.standbys.iter().find(serves)
 }
 
-/// Whether a row of `pg_stat_replication` is a standby, not a backup, WAL archiver or logical decoder.
+/// Whether a row of `pg_stat_replication` is a standby, not a backup, WAL archiver or logical
+/// decoder.
 fn is_member(server: &Server, row: &Standby) -> bool {
-    let client = row.application_name.as_deref().is_some_and(|name| WAL_CLIENTS.contains(&name));
+    let client = row
+        .application_name
+        .as_deref()
+        .is_some_and(|name| WAL_CLIENTS.contains(&name));
     !client && row.state.as_deref() != Some("backup") && !server.is_logical_walsender(row.pid)
 }
 
-/// Finds the pod of a standby by name, then by address, then by `cluster_name`. More than one match counts as none: many
-/// clusters give all members the same name, and pods on the host network share addresses.
-fn find_standby_pod<'s, 'p>(row: &Standby, probed_pods: &'s ProbedPods<'p>) -> Option<&'s ProbedPod<'p>> {
+/// Finds the pod of a standby by name, then by address, then by `cluster_name`. More than one match
+/// counts as none: many clusters give all members the same name, and pods on the host network share
+/// addresses.
+fn find_standby_pod<'s, 'p>(
+    row: &Standby,
+    probed_pods: &'s ProbedPods<'p>,
+) -> Option<&'s ProbedPod<'p>> {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or_default();
     probed_pods
@@ -320,7 +440,10 @@ fn find_standby_pod<'s, 'p>(row: &Standby, probed_pods: &'s ProbedPods<'p>) -> O
 /// Lists the standbys without a pod. Without a response of the primary, its standbys are unknown.
 fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> Known<Vec<String>> {
     let rows = probed_pods.responding().flat_map(|(_, server)| {
-        server.standbys.iter().filter(|row| is_member(server, row) && find_standby_pod(row, probed_pods).is_none())
+        server
+            .standbys
+            .iter()
+            .filter(|row| is_member(server, row) && find_standby_pod(row, probed_pods).is_none())
     });
     let names: BTreeSet<String> = rows.map(display_name).collect();
     match primary {
@@ -329,7 +452,8 @@ fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> 
     }
 }
 
-/// Returns the standby's name as its upstream reports it; a standby without a configured name is shown by its address.
+/// Returns the standby's name as its upstream reports it; a standby without a configured name is
+/// shown by its address.
 fn display_name(row: &Standby) -> String {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or("local socket");
@@ -346,8 +470,16 @@ fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &ProbedPods<'_>) -
         return None;
     }
     let reads = |standby: &&Standby| row.active_pid.is_some() && standby.pid == row.active_pid;
-    let connected = server.standbys.iter().find(reads).and_then(|standby| find_standby_pod(standby, probed_pods));
-    let named = || probed_pods.iter().find(|probed| probed.has_name(&row.slot_name));
+    let connected = server
+        .standbys
+        .iter()
+        .find(reads)
+        .and_then(|standby| find_standby_pod(standby, probed_pods));
+    let named = || {
+        probed_pods
+            .iter()
+            .find(|probed| probed.has_name(&row.slot_name))
+    };
     connected.or_else(named).map(|probed| probed.pod.name())
 }
 
@@ -359,8 +491,12 @@ fn slots(pod: &Pod, server: &Server, probed_pods: &ProbedPods<'_>) -> Vec<Slot> 
         reader: slot_consumer(row, server, probed_pods),
         logical: row.slot_type == "logical",
         active: row.active,
-        retained_bytes: row.retained_bytes.map(|bytes| u64::try_from(bytes).unwrap_or_default()),
-        spare_bytes: row.safe_wal_size.map(|bytes| u64::try_from(bytes).unwrap_or_default()),
+        retained_bytes: row
+            .retained_bytes
+            .map(|bytes| u64::try_from(bytes).unwrap_or_default()),
+        spare_bytes: row
+            .safe_wal_size
+            .map(|bytes| u64::try_from(bytes).unwrap_or_default()),
         state: row.wal_status.clone(),
     };
     server.slots.iter().map(slot).collect()

@@ -10,7 +10,9 @@ use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
-use crate::model::{Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput};
+use crate::model::{
+    Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput,
+};
 
 /// ID of the probe for the cluster status.
 pub(super) const STATUS: &str = "rabbitmq";
@@ -18,11 +20,21 @@ pub(super) const STATUS: &str = "rabbitmq";
 /// ID of the probe for the queues.
 const QUEUES: &str = "rabbitmq-queues";
 
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../sections.sh"),
+    include_str!("client.sh"),
+    include_str!("probe.sh")
+);
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
-    [STATUS, QUEUES].map(|id| Probe { id, container: container.clone(), argv: probe_argv(SCRIPT, &[id]) }).into()
+    [STATUS, QUEUES]
+        .map(|id| Probe {
+            id,
+            container: container.clone(),
+            argv: probe_argv(SCRIPT, &[id]),
+        })
+        .into()
 }
 
 /// The cluster as one node reports it.
@@ -56,11 +68,15 @@ impl ClusterView {
 
     /// Whether a node is in maintenance mode. Old versions print the status with colour codes.
     pub(super) fn in_maintenance(&self, node: &str) -> bool {
-        self.maintenance_status.get(node).is_some_and(|status| status.contains("marked for maintenance"))
+        self.maintenance_status
+            .get(node)
+            .is_some_and(|status| status.contains("marked for maintenance"))
     }
 
     pub(super) fn version(&self, node: &str) -> Option<String> {
-        self.versions.get(node).map(|versions| one_line(&versions.rabbitmq_version))
+        self.versions
+            .get(node)
+            .map(|versions| one_line(&versions.rabbitmq_version))
     }
 
     /// Finds the node of a pod, which may not exist any more, by the host part of the node name.
@@ -117,7 +133,11 @@ impl Queue {
     /// Formats `vhost/name`, without the default virtual host.
     pub(super) fn display_name(&self) -> String {
         let (_, vhost, _, name) = &self.name;
-        if vhost == "/" { one_line(name) } else { one_line(&format!("{vhost}/{name}")) }
+        if vhost == "/" {
+            one_line(name)
+        } else {
+            one_line(&format!("{vhost}/{name}"))
+        }
     }
 
     /// Virtual host and name.
@@ -131,15 +151,22 @@ impl Queue {
 
     /// Replicas of the queue; `None` for a classic queue, which exists on one node only.
     pub(super) fn replicas(&self) -> Option<Replicas<'_>> {
-        Some(Replicas { members: self.members.as_ref()?, online: self.online.as_ref()? })
+        Some(Replicas {
+            members: self.members.as_ref()?,
+            online: self.online.as_ref()?,
+        })
     }
 
     /// Nodes with a replica of the queue.
     pub(super) fn nodes(&self) -> &[String] {
-        self.replicas().map_or(std::slice::from_ref(&self.home), |replicas| replicas.members)
+        self.replicas()
+            .map_or(std::slice::from_ref(&self.home), |replicas| {
+                replicas.members
+            })
     }
 
-    /// Whether the queue accepts messages: a majority of its replicas is online, or its only node runs.
+    /// Whether the queue accepts messages: a majority of its replicas is online, or its only node
+    /// runs.
     pub(super) fn accepts_writes(&self, cluster: &ClusterView) -> bool {
         self.replicas().map_or_else(
             || cluster.is_running(&self.home),
@@ -153,7 +180,10 @@ impl Queue {
             Some(replicas) => (Needs::Quorum, replicas.online),
             None => (self.durable.then_some(Needs::Copy)?, self.nodes()),
         };
-        let copies = self.nodes().iter().map(|node| PartCopy::new(pod_of(node), online.contains(node)));
+        let copies = self
+            .nodes()
+            .iter()
+            .map(|node| PartCopy::new(pod_of(node), online.contains(node)));
         Some(Part::data("queue", self.display_name(), needs, copies))
     }
 }
@@ -171,9 +201,14 @@ pub(super) struct Details {
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
     probed::parse(pods, outputs, status).with_details(|pod| {
         let has_failed = |output: &&ProbeOutput| {
-            output.pod == pod.name() && output.id == STATUS && matches!(output.answer, Answer::Failed(_))
+            output.pod == pod.name()
+                && output.id == STATUS
+                && matches!(output.answer, Answer::Failed(_))
         };
-        Details { queues: queues(outputs, pod), is_unreachable: pod.is_ready() && outputs.iter().any(has_failed) }
+        Details {
+            queues: queues(outputs, pod),
+            is_unreachable: pod.is_ready() && outputs.iter().any(has_failed),
+        }
     })
 }
 
@@ -182,9 +217,15 @@ fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, ClusterView), 
     let cluster: ClusterView = sections.json("status")?;
     let name = sections.text("node")?.trim();
     // The name from the container may lack the domain.
-    let has_name =
-        |node: &&String| node.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-    let own = cluster.nodes().find(has_name).ok_or("its node name is not in the cluster status")?.clone();
+    let has_name = |node: &&String| {
+        node.strip_prefix(name)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
+    let own = cluster
+        .nodes()
+        .find(has_name)
+        .ok_or("its node name is not in the cluster status")?
+        .clone();
     Ok((own, cluster))
 }
 
@@ -193,7 +234,9 @@ fn queues(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Vec<Queue>, String> {
     struct EvalResult {
         value: Vec<Queue>,
     }
-    let mut queues = Sections::read(outputs, pod, QUEUES)?.json::<EvalResult>("queues")?.value;
+    let mut queues = Sections::read(outputs, pod, QUEUES)?
+        .json::<EvalResult>("queues")?
+        .value;
     queues.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(queues)
 }

@@ -1,11 +1,13 @@
-//! RabbitMQ: quorum queues and streams have replicas on several nodes, classic queues exist on one node.
+//! RabbitMQ: quorum queues and streams have replicas on several nodes, classic queues exist on one
+//! node.
 //!
-//! Two probes per pod (`probe.sh`), in parallel because each starts an Erlang VM: cluster status and queues. Changes are sent through
-//! a remaining node (`change.sh`), which can control all others. The recordings in `tests/data/rabbitmq` are from RabbitMQ 3.10.8
-//! and 4.0.5.
+//! Two probes per pod (`probe.sh`), in parallel because each starts an Erlang VM: cluster status
+//! and queues. Changes are sent through a remaining node (`change.sh`), which can control all
+//! others. The recordings in `tests/data/rabbitmq` are from RabbitMQ 3.10.8 and 4.0.5.
 //!
-//! A short downtime of a node needs no preparation: on shutdown it transfers its queue leaders itself, and queues accept messages
-//! again after 0.2 s. With maintenance mode before the shutdown it was 0.4 s.
+//! A short downtime of a node needs no preparation: on shutdown it transfers its queue leaders
+//! itself, and queues accept messages again after 0.2 s. With maintenance mode before the shutdown
+//! it was 0.4 s.
 
 mod answers;
 mod removal;
@@ -15,15 +17,32 @@ mod topology;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Restart, Resync};
+use crate::engine::{
+    AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Restart, Resync,
+};
 
 /// How a workload is recognised as RabbitMQ.
 const FINGERPRINT: Fingerprint = Fingerprint {
-    labels: &[("app.kubernetes.io/name", Some("rabbitmq")), ("app.kubernetes.io/part-of", Some("rabbitmq"))],
+    labels: &[
+        ("app.kubernetes.io/name", Some("rabbitmq")),
+        ("app.kubernetes.io/part-of", Some("rabbitmq")),
+    ],
     images: &["rabbitmq"],
-    sidecars: &["exporter", "operator", "init", "setup", "metrics", "messaging", "topology"],
+    sidecars: &[
+        "exporter",
+        "operator",
+        "init",
+        "setup",
+        "metrics",
+        "messaging",
+        "topology",
+    ],
     ports: &[[5672, 15672], [5672, 25672], [5672, 4369]],
-    variables: &["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME"],
+    variables: &[
+        "RABBITMQ_ERLANG_COOKIE",
+        "RABBITMQ_NODENAME",
+        "RABBITMQ_NODE_NAME",
+    ],
 };
 
 /// The entry in `ENGINES`.
@@ -36,14 +55,23 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],
     leader_transfer: LeaderTransfer::Manual(
-        "none is needed before a restart: a node that stops hands over its queues as fast by itself",
+        "none is needed before a restart: a node that stops hands over its queues as fast by \
+         itself",
     ),
-    resync: Resync::Never("the cluster does not accept a node with an empty volume: it still lists the old node"),
-    restart: Restart { drain: removal::drain, ..Restart::PLAIN },
+    resync: Resync::Never(
+        "the cluster does not accept a node with an empty volume: it still lists the old node",
+    ),
+    restart: Restart {
+        drain: removal::drain,
+        ..Restart::PLAIN
+    },
     is_verified: true,
     role_probes: &[answers::STATUS],
     operations: removal::OPERATIONS,
-    fixed_settings: FixedSettings { memory: "vm_memory_high_watermark", cpu: "the Erlang schedulers" },
+    fixed_settings: FixedSettings {
+        memory: "vm_memory_high_watermark",
+        cpu: "the Erlang schedulers",
+    },
     addition: AdditionMethod::by_template_or("rabbitmqctl join_cluster"),
     peer_ports: &[4369, 25672],
     log_files: Some("/var/log/rabbitmq/rabbit@*.log"),

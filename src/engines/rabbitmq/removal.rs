@@ -1,7 +1,8 @@
 //! Removes a node: first its queue replicas, then its clients, then the node itself.
 //!
-//! The replicas come first because maintenance mode stops them: a queue with two replicas would lose its quorum. The node is also
-//! reset, because a node that was only forgotten cannot use its old data; after the reset it can join again as a new node.
+//! The replicas come first because maintenance mode stops them: a queue with two replicas would
+//! lose its quorum. The node is also reset, because a node that was only forgotten cannot use its
+//! old data; after the reset it can join again as a new node.
 
 use serde::{Deserialize, Serialize};
 
@@ -37,72 +38,141 @@ operations! {
         => |args| change_argv(SCRIPT, &[args[1], args[0]]);
 }
 
-/// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of queues move there.
+/// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of
+/// queues move there.
 pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
     let name = server.name();
     let node = answers.topology.member(&name)?.name.as_deref()?;
-    let revive = server.command(format!("end maintenance mode on {name}"), NODE.with(&[node, "revive"]));
+    let revive = server.command(
+        format!("end maintenance mode on {name}"),
+        NODE.with(&[node, "revive"]),
+    );
     let description = format!("put {name} into maintenance mode (rabbitmq-upgrade drain)");
-    Some(server.drain(description, NODE.with(&[node, "drain"]), Undo::by(revive, AppliedWhen::Idempotent, Vec::new())))
+    Some(server.drain(
+        description,
+        NODE.with(&[node, "drain"]),
+        Undo::by(revive, AppliedWhen::Idempotent, Vec::new()),
+    ))
 }
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let refused = |why: &str| request.refuse_unknown(why, "the cluster state must be known");
-    let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
+    let Some(pod) = answers
+        .pods
+        .iter()
+        .find(|pod| pod.meta.name == request.name.0)
+    else {
         return refused("pod not found");
     };
     if is_removed(&probed_pods, pod) {
-        let is_running =
-            probed_pods.iter().any(|probed| probed.pod.meta.name == pod.meta.name && probed.server.is_ok());
+        let is_running = probed_pods
+            .iter()
+            .any(|probed| probed.pod.meta.name == pod.meta.name && probed.server.is_ok());
         if !is_running && has_several_clusters(&probed_pods) {
             return refused("it does not respond, and the other nodes are not in one cluster");
         }
-        let objections = is_running.then(|| other_cluster(&request.name)).into_iter().collect();
-        return Removal { objections, drains_data: true, ..Removal::default() };
+        let objections = is_running
+            .then(|| other_cluster(&request.name))
+            .into_iter()
+            .collect();
+        return Removal {
+            objections,
+            drains_data: true,
+            ..Removal::default()
+        };
     }
     if has_several_clusters(&probed_pods) {
         return refused("the nodes are not in one cluster");
     }
-    let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
-    let reported =
-        remaining().find_map(|probed| Some((probed, probed.server()?, probed.details.queues.as_ref().ok()?)));
+    let remaining = || {
+        probed_pods
+            .iter()
+            .filter(|probed| request.remains(probed.pod))
+    };
+    let reported = remaining().find_map(|probed| {
+        Some((
+            probed,
+            probed.server()?,
+            probed.details.queues.as_ref().ok()?,
+        ))
+    });
     let Some((_, (_, cluster), queues)) = reported else {
         return refused("no remaining node reports the cluster status");
     };
-    let own =
-        probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).and_then(|probed| probed.server());
+    let own = probed_pods
+        .iter()
+        .find(|probed| probed.pod.meta.name == pod.meta.name)
+        .and_then(|probed| probed.server());
     // A compromised member could report the name of another node, which would then be reset.
     let is_own = |node: &&String| {
-        !answers.pods.iter().any(|other| other.meta.name != pod.meta.name && cluster.node_of(other) == Some(node))
+        !answers
+            .pods
+            .iter()
+            .any(|other| other.meta.name != pod.meta.name && cluster.node_of(other) == Some(node))
     };
-    let Some(node) = own.map(|(own, _)| own).filter(is_own).or_else(|| cluster.node_of(pod)) else {
+    let Some(node) = own
+        .map(|(own, _)| own)
+        .filter(is_own)
+        .or_else(|| cluster.node_of(pod))
+    else {
         return refused("no node in the cluster has the name of the pod");
     };
     let pod_of = |node: &str| pod_of(&probed_pods, cluster, node);
-    let remaining_nodes = cluster.nodes().filter(|node| pod_of(node).is_none_or(|pod| !request.removes(&pod))).count();
-    let hosted = queues.iter().filter(|queue| queue.nodes().contains(node)).filter_map(|queue| queue.part(pod_of));
+    let remaining_nodes = cluster
+        .nodes()
+        .filter(|node| pod_of(node).is_none_or(|pod| !request.removes(&pod)))
+        .count();
+    let hosted = queues
+        .iter()
+        .filter(|queue| queue.nodes().contains(node))
+        .filter_map(|queue| queue.part(pod_of));
     let remaining_parts = hosted.map(|part| part.without(|pod| request.removes(pod)));
     // `check_replicas` has more detail on queues that are lost or lose their quorum.
-    let applies = |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum) || one.is_unknown();
-    let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
+    let applies =
+        |one: &Objection| !matches!(one.rule, Rule::LastCopy | Rule::Quorum) || one.is_unknown();
+    let current = current_objections(
+        answers,
+        request,
+        "the cluster must be healthy before a node is removed",
+        applies,
+    );
     let objections = current
         .chain(check_replicas(remaining_parts, remaining_nodes))
         .chain(quorum_at_risk(remaining_nodes, "node"))
         .collect();
-    let Some(admin) = request.admin(node) else { return Removal::refused(objections) };
+    let Some(admin) = request.admin(node) else {
+        return Removal::refused(objections);
+    };
     let (shrink, after) = (shrink(&admin, queues), vec![forget(&admin)]);
     if !cluster.is_running(node) {
-        let undo = Undo::Impossible { why: format!("{} is not running", request.name) };
-        let stale_volume_reason =
-            Some("a node that was removed while it was down does not start with its old data".to_owned());
+        let undo = Undo::Impossible {
+            why: format!("{} is not running", request.name),
+        };
+        let stale_volume_reason = Some(
+            "a node that was removed while it was down does not start with its old data".to_owned(),
+        );
         // 4.3 shrinks no queue of a node that is down, so that node is forgotten first.
         let before = vec![
-            request.when_safe(Step { undo: undo.clone(), when: When::Always, ..forget(&admin) }),
-            Step { undo, when: When::UnlessApplied, ..shrink },
+            request.when_safe(Step {
+                undo: undo.clone(),
+                when: When::Always,
+                ..forget(&admin)
+            }),
+            Step {
+                undo,
+                when: When::UnlessApplied,
+                ..shrink
+            },
         ];
-        return Removal { objections, before, after, stale_volume_reason, ..Removal::default() };
+        return Removal {
+            objections,
+            before,
+            after,
+            stale_volume_reason,
+            ..Removal::default()
+        };
     }
     Removal {
         objections,
@@ -119,7 +189,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
 }
 
-/// Returns an objection if queues would be lost or would have too few replicas; `queues` have only their remaining replicas.
+/// Returns an objection if queues would be lost or would have too few replicas; `queues` have only
+/// their remaining replicas.
 fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) -> Vec<Objection> {
     let (mut lost, mut without_quorum, mut under_replicated) = (Vec::new(), Vec::new(), Vec::new());
     for queue in queues {
@@ -133,22 +204,31 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
     }
     let mut found = Vec::new();
     if !lost.is_empty() {
-        let hint = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE all`; a classic \
-                       queue exists on one node only: let clients consume its messages, then delete it";
+        let hint = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE \
+                    all`; a classic queue exists on one node only: let clients consume its \
+                    messages, then delete it";
         let rule = "every queue must have a replica on a remaining node";
-        let objection = Rule::CopyKept.permanent(format!("{} would be lost", few(&lost))).limit(rule);
+        let objection = Rule::CopyKept
+            .permanent(format!("{} would be lost", few(&lost)))
+            .limit(rule);
         found.push(objection.hint(hint));
     }
     if !without_quorum.is_empty() {
-        let measured =
-            format!("{} would have no majority of online replicas on the remaining nodes", few(&without_quorum));
+        let measured = format!(
+            "{} would have no majority of online replicas on the remaining nodes",
+            few(&without_quorum)
+        );
         let rule = "every queue must keep its quorum without the node";
         found.push(Rule::QuorumKept.transient(measured).limit(rule));
     }
     if !under_replicated.is_empty() {
-        let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
-        let under_replicated =
-            Rule::QuorumKept.permanent(measured).limit("a queue must survive the loss of one more node");
+        let measured = format!(
+            "{} would have fewer than {SAFE_SIZE} replicas",
+            few(&under_replicated)
+        );
+        let under_replicated = Rule::QuorumKept
+            .permanent(measured)
+            .limit("a queue must survive the loss of one more node");
         let more = remaining_nodes >= SAFE_SIZE;
         let under_replicated = if more {
             under_replicated.hint("add another replica first: `rabbitmq-queues grow NODE all`")
@@ -165,41 +245,97 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
 }
 
 fn is_serving(admin: &ClusterAdmin<'_>) -> Check {
-    admin.check(NodeState::Serving, "is in the cluster and its queue replicas are online")
+    admin.check(
+        NodeState::Serving,
+        "is in the cluster and its queue replicas are online",
+    )
 }
 
 fn is_unlisted(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(NodeState::Removed, "is no longer in the cluster")
 }
 
-fn run(admin: &ClusterAdmin<'_>, definition: &Definition, more: &[&str], description: String) -> Effect {
-    admin.via.poll(description, admin.operation(definition, more))
+fn run(
+    admin: &ClusterAdmin<'_>,
+    definition: &Definition,
+    more: &[&str],
+    description: String,
+) -> Effect {
+    admin
+        .via
+        .poll(description, admin.operation(definition, more))
 }
 
 /// Removes the node's queue replicas; the other replicas remain.
 fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
-    let own = |queue: &&Queue| queue.replicas().is_some_and(|replicas| replicas.members.contains(&admin.id));
-    let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) = queues.iter().filter(own).partition(|queue| queue.is_stream());
-    let streams: Vec<&str> = streams.iter().flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name())).collect();
-    let description = format!("remove the queue replicas on {} (rabbitmq-queues shrink)", admin.name);
-    let reverse = format!("add the queue replicas on {} again (rabbitmq-queues grow)", admin.name);
-    let all = queues.iter().filter(|queue| queue.replicas().is_some() && !queue.is_stream()).count() == quorum.len();
+    let own = |queue: &&Queue| {
+        queue
+            .replicas()
+            .is_some_and(|replicas| replicas.members.contains(&admin.id))
+    };
+    let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) = queues
+        .iter()
+        .filter(own)
+        .partition(|queue| queue.is_stream());
+    let streams: Vec<&str> = streams
+        .iter()
+        .flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name()))
+        .collect();
+    let description = format!(
+        "remove the queue replicas on {} (rabbitmq-queues shrink)",
+        admin.name
+    );
+    let reverse = format!(
+        "add the queue replicas on {} again (rabbitmq-queues grow)",
+        admin.name
+    );
+    let all = queues
+        .iter()
+        .filter(|queue| queue.replicas().is_some() && !queue.is_stream())
+        .count()
+        == quorum.len();
     let pattern = |names: Vec<&str>| if all { ".*".to_owned() } else { any_of(names) };
     let [vhosts, names] = [
-        pattern(quorum.iter().map(|queue| queue.vhost_and_name().0).collect()),
-        pattern(quorum.iter().map(|queue| queue.vhost_and_name().1).collect()),
+        pattern(
+            quorum
+                .iter()
+                .map(|queue| queue.vhost_and_name().0)
+                .collect(),
+        ),
+        pattern(
+            quorum
+                .iter()
+                .map(|queue| queue.vhost_and_name().1)
+                .collect(),
+        ),
     ];
     let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
-    let undo = Undo::by(run(admin, &GROW, &grow, reverse), AppliedWhen::Idempotent, vec![is_serving(admin)]);
-    Step::observed(run(admin, &SHRINK, &streams, description), is_empty(admin), undo, REPLICATION_TIMEOUT)
+    let undo = Undo::by(
+        run(admin, &GROW, &grow, reverse),
+        AppliedWhen::Idempotent,
+        vec![is_serving(admin)],
+    );
+    Step::observed(
+        run(admin, &SHRINK, &streams, description),
+        is_empty(admin),
+        undo,
+        REPLICATION_TIMEOUT,
+    )
 }
 
 /// Puts the node into maintenance mode, so that clients reconnect to other nodes.
 fn disconnect_clients(admin: &ClusterAdmin<'_>) -> Step {
     let name = admin.name;
-    let revive = run(admin, &NODE, &["revive"], format!("end maintenance mode on {name} (rabbitmq-upgrade revive)"));
-    let description =
-        format!("put {name} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)");
+    let revive = run(
+        admin,
+        &NODE,
+        &["revive"],
+        format!("end maintenance mode on {name} (rabbitmq-upgrade revive)"),
+    );
+    let description = format!(
+        "put {name} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade \
+         drain)"
+    );
     let drained = admin.check(NodeState::Drained, "is in maintenance mode");
     Step::observed(
         run(admin, &NODE, &["drain"], description),
@@ -212,18 +348,44 @@ fn disconnect_clients(admin: &ClusterAdmin<'_>) -> Step {
 /// Removes the node from the cluster and resets it, so that it can join again as a new node.
 fn leave(admin: &ClusterAdmin<'_>) -> Step {
     let name = admin.name;
-    let join = run(admin, &NODE, &["join"], format!("start RabbitMQ on {name}, which rejoins the cluster (start_app)"));
-    let leave = run(admin, &NODE, &["leave"], format!("remove {name} from the cluster (forget_cluster_node, reset)"));
-    let step = Step::observed(leave, is_unlisted(admin), observed_undo(join, is_serving(admin)), TIMEOUT);
-    Step { requires: vec![Check::StillEmpty(Box::new(is_empty(admin)))], ..step }
+    let join = run(
+        admin,
+        &NODE,
+        &["join"],
+        format!("start RabbitMQ on {name}, which rejoins the cluster (start_app)"),
+    );
+    let leave = run(
+        admin,
+        &NODE,
+        &["leave"],
+        format!("remove {name} from the cluster (forget_cluster_node, reset)"),
+    );
+    let step = Step::observed(
+        leave,
+        is_unlisted(admin),
+        observed_undo(join, is_serving(admin)),
+        TIMEOUT,
+    );
+    Step {
+        requires: vec![Check::StillEmpty(Box::new(is_empty(admin)))],
+        ..step
+    }
 }
 
 /// Removes the node again if its container restarted, and rejoined, before the pod was deleted.
 fn forget(admin: &ClusterAdmin<'_>) -> Step {
-    let description = format!("make sure that the cluster does not list {} (forget_cluster_node)", admin.name);
+    let description = format!(
+        "make sure that the cluster does not list {} (forget_cluster_node)",
+        admin.name
+    );
     let effect = run(admin, &NODE, &["forget"], description);
-    let undo = Undo::NotNeeded { why: "it can rejoin as a new node".to_owned() };
-    Step { when: When::UnlessApplied, ..Step::observed(effect, is_unlisted(admin), undo, TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "it can rejoin as a new node".to_owned(),
+    };
+    Step {
+        when: When::UnlessApplied,
+        ..Step::observed(effect, is_unlisted(admin), undo, TIMEOUT)
+    }
 }
 
 /// Creates a regular expression that matches exactly these names.
@@ -232,12 +394,18 @@ pub(super) fn any_of(mut names: Vec<&str>) -> String {
     names.dedup();
     let plain = |letter: char| letter.is_alphanumeric() || letter == '_';
     let escape = |name: &str| -> String {
-        name.chars().flat_map(|letter| (!plain(letter)).then_some('\\').into_iter().chain([letter])).collect()
+        name.chars()
+            .flat_map(|letter| (!plain(letter)).then_some('\\').into_iter().chain([letter]))
+            .collect()
     };
-    format!("^({})$", names.into_iter().map(escape).collect::<Vec<_>>().join("|"))
+    format!(
+        "^({})$",
+        names.into_iter().map(escape).collect::<Vec<_>>().join("|")
+    )
 }
 
-/// The checks of a removal. They are judged by the output of the other nodes; the ID is the name of the node.
+/// The checks of a removal. They are judged by the output of the other nodes; the ID is the name of
+/// the node.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum NodeState {
@@ -253,15 +421,25 @@ impl Condition for WithId<NodeState> {
         let (node, mut others) = (&self.id, probed_pods.except(pod));
         let verdict = match self.condition {
             NodeState::Removed => others.find_map(ProbedPod::server).map(|(_, cluster)| {
-                holds_if(!cluster.nodes().any(|one| one == node), || format!("the cluster still lists {pod}"))
+                holds_if(!cluster.nodes().any(|one| one == node), || {
+                    format!("the cluster still lists {pod}")
+                })
             }),
             NodeState::Drained => others.find_map(ProbedPod::server).map(|(_, cluster)| {
-                holds_if(cluster.in_maintenance(node), || format!("{pod} is not in maintenance mode yet"))
+                holds_if(cluster.in_maintenance(node), || {
+                    format!("{pod} is not in maintenance mode yet")
+                })
             }),
-            NodeState::Empty => others.find_map(|probed| probed.details.queues.as_ref().ok()).map(|queues| {
-                let own = |queue: &&Queue| queue.durable && queue.nodes().contains(node);
-                none_remaining(queues.iter().filter(own).count(), "queue", &format!("still on {pod}"))
-            }),
+            NodeState::Empty => others
+                .find_map(|probed| probed.details.queues.as_ref().ok())
+                .map(|queues| {
+                    let own = |queue: &&Queue| queue.durable && queue.nodes().contains(node);
+                    none_remaining(
+                        queues.iter().filter(own).count(),
+                        "queue",
+                        &format!("still on {pod}"),
+                    )
+                }),
             NodeState::Serving => others
                 .find_map(|probed| Some((probed.server()?, probed.details.queues.as_ref().ok()?)))
                 .map(|((_, cluster), queues)| check_serving(pod, node, cluster, queues)),
@@ -278,7 +456,14 @@ fn check_serving(pod: &str, node: &str, cluster: &ClusterView, queues: &[Queue])
         return Verdict::not_yet(format!("{pod} is in maintenance mode"));
     }
     let has = |nodes: &[String]| nodes.iter().any(|one| one == node);
-    let is_offline =
-        |queue: &&Queue| queue.replicas().is_some_and(|replicas| has(replicas.members) && !has(replicas.online));
-    none_remaining(queues.iter().filter(is_offline).count(), "queue", &format!("not online on {pod} yet"))
+    let is_offline = |queue: &&Queue| {
+        queue
+            .replicas()
+            .is_some_and(|replicas| has(replicas.members) && !has(replicas.online))
+    };
+    none_remaining(
+        queues.iter().filter(is_offline).count(),
+        "queue",
+        &format!("not online on {pod} yet"),
+    )
 }

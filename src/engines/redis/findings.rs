@@ -11,16 +11,31 @@ use crate::model::Request;
 use crate::model::{Call, Code, Command, Finding, Known, Severity, Workload};
 use crate::phrase::{command, count, few};
 
-fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
+fn pod_finding(
+    severity: Severity,
+    code: Code,
+    probed: &ProbedPod<'_>,
+    predicate: &str,
+    why: &str,
+) -> Finding {
     Finding::new(severity, code, probed.pod, predicate).why(why)
 }
 
-fn workload_finding(severity: Severity, code: Code, workload: &Workload, predicate: &str, why: &str) -> Finding {
+fn workload_finding(
+    severity: Severity,
+    code: Code,
+    workload: &Workload,
+    predicate: &str,
+    why: &str,
+) -> Finding {
     Finding::new(severity, code, workload.database_subject(), predicate).why(why)
 }
 
 /// Returns the findings about a master and its replicas.
-pub(super) fn replication_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
+pub(super) fn replication_findings(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
     found.extend(stale_masters(probed_pods));
     found.extend(empty_master(probed_pods));
@@ -51,9 +66,13 @@ fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let servers = || probed_pods.responding();
     let masters = servers().filter(|(_, server)| server.upstream.is_none());
     let of_masters = masters.flat_map(|(probed, server)| {
-        persistence_off(probed, server).into_iter().chain(min_replicas_unmet(probed, server))
+        persistence_off(probed, server)
+            .into_iter()
+            .chain(min_replicas_unmet(probed, server))
     });
-    of_masters.chain(servers().filter_map(|(probed, server)| persistence_failed(probed, server))).collect()
+    of_masters
+        .chain(servers().filter_map(|(probed, server)| persistence_failed(probed, server)))
+        .collect()
 }
 
 /// A master without persistence. Its container may restart, empty, before a failover starts.
@@ -62,7 +81,8 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
         let why = if server.followers.is_empty() {
             "it starts empty after every container restart"
         } else {
-            "it starts empty after every container restart, and its replicas then delete their data, too"
+            "it starts empty after every container restart, and its replicas then delete their \
+             data, too"
         };
         pod_finding(
             Severity::Warning,
@@ -76,7 +96,11 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
 
 /// A master that refuses writes because it has too few replicas.
 fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
-    let required = server.min_replicas.value().copied().filter(|required| *required > 0)?;
+    let required = server
+        .min_replicas
+        .value()
+        .copied()
+        .filter(|required| *required > 0)?;
     let good = server.good_replicas.filter(|good| *good < required)?;
     let predicate = format!("has {good} of {required} required replicas (min-replicas-to-write)");
     let why = if required == super::promotion::FENCE_REPLICAS {
@@ -84,15 +108,28 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     } else {
         "all writes are refused (NOREPLICAS) until enough replicas respond in time"
     };
-    Some(pod_finding(Severity::Critical, Code::MinReplicasUnmet, probed, &predicate, why))
+    Some(pod_finding(
+        Severity::Critical,
+        Code::MinReplicasUnmet,
+        probed,
+        &predicate,
+        why,
+    ))
 }
 
 fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     let operation = server.failed_to_write?;
-    let why = "the data on disk is outdated; by default, the server refuses writes in this state (MISCONF)";
+    let why = "the data on disk is outdated; by default, the server refuses writes in this state \
+               (MISCONF)";
     Some(
-        pod_finding(Severity::Critical, Code::PersistenceFails, probed, "could not write to disk", why)
-            .evidence(format!("{operation} failed")),
+        pod_finding(
+            Severity::Critical,
+            Code::PersistenceFails,
+            probed,
+            "could not write to disk",
+            why,
+        )
+        .evidence(format!("{operation} failed")),
     )
 }
 
@@ -102,158 +139,320 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
     let monitored = super::former_pods::distinct_views(probed_pods)
         .into_iter()
         .filter_map(|probed| Some((probed, probed.sentinel_views()?.as_ref().ok()?)));
-    let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
+    let masters: Vec<&ProbedPod<'_>> = probed_pods
+        .iter()
+        .filter(|probed| probed.is_master())
+        .collect();
     let mut blocked: Option<String> = None;
-    for (probed, one) in monitored.flat_map(|(probed, all)| all.iter().map(move |one| (probed, one))) {
+    for (probed, one) in
+        monitored.flat_map(|(probed, all)| all.iter().map(move |one| (probed, one)))
+    {
         if let Known::Value(Some(why)) = &one.failover_blocked {
             blocked.get_or_insert_with(|| why.clone());
         }
-        let is_stale = |other: &&Address| !other.is_up && !probed_pods.iter().any(|pod| pod.is_host(&other.host));
-        let (stale, listed) = (one.others.iter().filter(is_stale).count(), one.others.len() + 1);
+        let is_stale = |other: &&Address| {
+            !other.is_up && !probed_pods.iter().any(|pod| pod.is_host(&other.host))
+        };
+        let (stale, listed) = (
+            one.others.iter().filter(is_stale).count(),
+            one.others.len() + 1,
+        );
         // A master usually fails together with the sentinel in its pod.
         if stale > 0 && (listed - stale - 1) * 2 <= listed {
             blocked.get_or_insert(format!(
-                "{stale} of {listed} no longer exist, so without the one of the master they have no majority"
+                "{stale} of {listed} no longer exist, so without the one of the master they have \
+                 no majority"
             ));
         }
-        let [master] = masters.as_slice() else { continue };
-        if let Some(Address { host, .. }) =
-            one.replicas.iter().find(|replica| replica.host.starts_with("127.") && is_stale(replica))
+        let [master] = masters.as_slice() else {
+            continue;
+        };
+        if let Some(Address { host, .. }) = one
+            .replicas
+            .iter()
+            .find(|replica| replica.host.starts_with("127.") && is_stale(replica))
         {
-            let why = "a proxy in the pod hides their addresses, so the sentinels cannot promote them";
+            let why =
+                "a proxy in the pod hides their addresses, so the sentinels cannot promote them";
             let predicate = format!("has sentinels that list replicas at {host}");
-            let finding = workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why);
-            found.push(finding.option("set `replica-announce-ip` in each pod, then run `SENTINEL RESET`", None));
+            let finding = workload_finding(
+                Severity::Warning,
+                Code::AddressesChanged,
+                workload,
+                &predicate,
+                why,
+            );
+            found.push(finding.option(
+                "set `replica-announce-ip` in each pod, then run `SENTINEL RESET`",
+                None,
+            ));
         }
         if !master.is_host(&one.master.host) {
-            let predicate = format!("has a sentinel that reports {} as the master of {}", one.master.host, one.name);
-            let why =
-                format!("the master is {}: clients that use this sentinel connect to the wrong server", master.name());
-            found.push(pod_finding(Severity::Warning, Code::SentinelWrongMaster, probed, &predicate, &why));
+            let predicate = format!(
+                "has a sentinel that reports {} as the master of {}",
+                one.master.host, one.name
+            );
+            let why = format!(
+                "the master is {}: clients that use this sentinel connect to the wrong server",
+                master.name()
+            );
+            found.push(pod_finding(
+                Severity::Warning,
+                Code::SentinelWrongMaster,
+                probed,
+                &predicate,
+                &why,
+            ));
         } else if !one.master.is_up {
-            let predicate = format!("has a sentinel that reports {} as down, although it responds", master.name());
+            let predicate = format!(
+                "has a sentinel that reports {} as down, although it responds",
+                master.name()
+            );
             let why = "it votes for a failover now, and may be unable to complete one";
-            found.push(pod_finding(Severity::Warning, Code::SentinelDisconnected, probed, &predicate, why));
+            found.push(pod_finding(
+                Severity::Warning,
+                Code::SentinelDisconnected,
+                probed,
+                &predicate,
+                why,
+            ));
         }
     }
     found.extend(blocked.map(|blocked| {
         let predicate = "has sentinels that cannot run a failover";
         let why = "if the master fails, writes stop until a replica is promoted manually";
-        workload_finding(Severity::Warning, Code::SentinelQuorum, workload, predicate, why).evidence(blocked)
+        workload_finding(
+            Severity::Warning,
+            Code::SentinelQuorum,
+            workload,
+            predicate,
+            why,
+        )
+        .evidence(blocked)
     }));
-    let is_stale = !super::former_pods::forget(probed_pods, super::former_pods::Former::Listed).is_empty();
+    let is_stale =
+        !super::former_pods::forget(probed_pods, super::former_pods::Former::Listed).is_empty();
     if let (true, [master]) = (is_stale, masters.as_slice()) {
         let (predicate, why) = (
             "has sentinels that still list former pods",
             "they count them in every vote, and wait for them in a failover",
         );
-        let repair = Request::Promote { database: workload.name(), to: Some(master.pod.name()) };
+        let repair = Request::Promote {
+            database: workload.name(),
+            to: Some(master.pod.name()),
+        };
         found.push(
-            workload_finding(Severity::Warning, Code::SentinelStale, workload, predicate, why)
-                .next(Command::plugin(&workload.meta.namespace, repair)),
+            workload_finding(
+                Severity::Warning,
+                Code::SentinelStale,
+                workload,
+                predicate,
+                why,
+            )
+            .next(Command::plugin(&workload.meta.namespace, repair)),
         );
     }
     found.dedup();
     found
 }
 
-/// A master beside the one that a majority of the sentinels has elected, as after a failover whose old master has restarted.
+/// A master beside the one that a majority of the sentinels has elected, as after a failover whose
+/// old master has restarted.
 fn stale_masters(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
-    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.details.sentinel.as_ref()).collect();
+    let sentinels: Vec<_> = probed_pods
+        .iter()
+        .filter_map(|probed| probed.details.sentinel.as_ref())
+        .collect();
     let votes = |master: &ProbedPod<'_>| {
         sentinels
             .iter()
-            .filter(|one| one.iter().flatten().any(|monitored| master.is_host(&monitored.master.host)))
+            .filter(|one| {
+                one.iter()
+                    .flatten()
+                    .any(|monitored| master.is_host(&monitored.master.host))
+            })
             .count()
     };
     let masters = || probed_pods.iter().filter(|probed| probed.is_master());
-    let Some(elected) = masters().find(|master| is_majority(votes(master), sentinels.len())) else { return Vec::new() };
+    let Some(elected) = masters().find(|master| is_majority(votes(master), sentinels.len())) else {
+        return Vec::new();
+    };
     let finding = |stale: &ProbedPod<'_>| {
         let (name, total) = (elected.name(), sentinels.len());
         if let Some((own, keys)) = fewer_keys(elected, stale) {
             let predicate = "is the elected master with less data than another";
             let evidence = format!("{own} keys, {keys} on {}", stale.name());
             let action = format!(
-                "unless these keys were deleted on purpose, stop the sentinels now, and make {} the only master",
+                "unless these keys were deleted on purpose, stop the sentinels now, and make {} \
+                 the only master",
                 stale.name()
             );
-            let why = format!("the sentinels will make {} a replica, which deletes its data", stale.name());
-            return pod_finding(Severity::Critical, Code::PrimaryBehind, elected, predicate, &why)
-                .evidence(evidence)
-                .option(action, None);
+            let why = format!(
+                "the sentinels will make {} a replica, which deletes its data",
+                stale.name()
+            );
+            return pod_finding(
+                Severity::Critical,
+                Code::PrimaryBehind,
+                elected,
+                predicate,
+                &why,
+            )
+            .evidence(evidence)
+            .option(action, None);
         }
         let predicate = "is a second master";
-        let evidence = format!("{} of {total} sentinels report {name} as the master", votes(elected));
-        pod_finding(Severity::Critical, Code::StalePrimary, stale, predicate, "its writes are not replicated, and its clients read old data").evidence(evidence)
-            .option(format!("save the keys that you need from it, then make it a replica of {name} (`REPLICAOF`), which deletes its data"), None)
+        let evidence = format!(
+            "{} of {total} sentinels report {name} as the master",
+            votes(elected)
+        );
+        pod_finding(
+            Severity::Critical,
+            Code::StalePrimary,
+            stale,
+            predicate,
+            "its writes are not replicated, and its clients read old data",
+        )
+        .evidence(evidence)
+        .option(
+            format!(
+                "save the keys that you need from it, then make it a replica of {name} \
+                 (`REPLICAOF`), which deletes its data"
+            ),
+            None,
+        )
     };
-    masters().filter(|master| master.name() != elected.name()).map(finding).collect()
+    masters()
+        .filter(|master| master.name() != elected.name())
+        .map(finding)
+        .collect()
 }
 
-/// The keys of both servers, if the first has so few that expiry and recent writes do not explain it.
+/// The keys of both servers, if the first has so few that expiry and recent writes do not explain
+/// it.
 fn fewer_keys(first: &ProbedPod<'_>, second: &ProbedPod<'_>) -> Option<(u64, u64)> {
-    let (own, other) = (*first.server()?.keys.value()?, *second.server()?.keys.value()?);
+    let (own, other) = (
+        *first.server()?.keys.value()?,
+        *second.server()?.keys.value()?,
+    );
     (own < other / 20 * 19).then_some((own, other))
 }
 
-/// A master that is down, and whose configuration is probably that of its replicas. Sentinels would replace it by themselves.
-fn failed_master_without_persistence(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
+/// A master that is down, and whose configuration is probably that of its replicas. Sentinels would
+/// replace it by themselves.
+fn failed_master_without_persistence(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<Finding> {
     let is_at_risk = |server: &Server| {
-        server.persists == Known::Value(false) && server.upstream.as_ref().is_some_and(|upstream| !upstream.is_up)
+        server.persists == Known::Value(false)
+            && server
+                .upstream
+                .as_ref()
+                .is_some_and(|upstream| !upstream.is_up)
     };
     let servers: Vec<&Server> = probed_pods.servers().collect();
     let is_unmanaged = workload.database.is_none() && !super::topology::has_sentinels(probed_pods);
-    let keys = servers.iter().filter_map(|server| server.keys.value()).max().filter(|keys| **keys > 0)?;
-    (is_unmanaged && servers.len() < workload.replicas as usize && servers.iter().all(|server| is_at_risk(server)))
-        .then(|| {
-            let predicate = "loses its data when the master starts again";
-            let evidence = format!("{} without persistence", count(keys, "key"));
-            let why = "the master starts empty, and its replicas then delete their data, too";
-            workload_finding(Severity::Critical, Code::PrimaryRestartsEmpty, workload, predicate, why)
-                .evidence(evidence)
-        })
+    let keys = servers
+        .iter()
+        .filter_map(|server| server.keys.value())
+        .max()
+        .filter(|keys| **keys > 0)?;
+    (is_unmanaged
+        && servers.len() < workload.replicas as usize
+        && servers.iter().all(|server| is_at_risk(server)))
+    .then(|| {
+        let predicate = "loses its data when the master starts again";
+        let evidence = format!("{} without persistence", count(keys, "key"));
+        let why = "the master starts empty, and its replicas then delete their data, too";
+        workload_finding(
+            Severity::Critical,
+            Code::PrimaryRestartsEmpty,
+            workload,
+            predicate,
+            why,
+        )
+        .evidence(evidence)
+    })
 }
 
 /// A master that has started without the data of its replicas, before they have resynced from it.
 fn empty_master(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
-    let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
-    let [probed @ ProbedPod { server: Ok(master), .. }] = masters[..] else { return None };
-    let is_unrelated = |server: &Server| server.upstream.is_some() && server.comparable_offset(master).is_none();
-    let unrelated = probed_pods.iter().filter(|other| other.server().is_some_and(is_unrelated));
-    let ((own, keys), replica) =
-        unrelated.filter_map(|other| Some((fewer_keys(probed, other)?, other.name()))).max()?;
+    let masters: Vec<&ProbedPod<'_>> = probed_pods
+        .iter()
+        .filter(|probed| probed.is_master())
+        .collect();
+    let [
+        probed @ ProbedPod {
+            server: Ok(master), ..
+        },
+    ] = masters[..]
+    else {
+        return None;
+    };
+    let is_unrelated =
+        |server: &Server| server.upstream.is_some() && server.comparable_offset(master).is_none();
+    let unrelated = probed_pods
+        .iter()
+        .filter(|other| other.server().is_some_and(is_unrelated));
+    let ((own, keys), replica) = unrelated
+        .filter_map(|other| Some((fewer_keys(probed, other)?, other.name())))
+        .max()?;
     let predicate = "is the master with less data than its replica";
     let evidence = format!("{own} keys, {keys} on {replica}");
     let why = "replicas delete their data as soon as they connect to it";
     let action = format!(
-        "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, move the clients to it, and make {} its replica",
+        "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, move \
+         the clients to it, and make {} its replica",
         probed.name()
     );
     Some(
-        pod_finding(Severity::Critical, Code::PrimaryBehind, probed, predicate, why)
-            .evidence(evidence)
-            .option(action, None),
+        pod_finding(
+            Severity::Critical,
+            Code::PrimaryBehind,
+            probed,
+            predicate,
+            why,
+        )
+        .evidence(evidence)
+        .option(action, None),
     )
 }
 
-/// Nodes that respond, while others fail to reach them at an address that their pods no longer have.
-fn changed_addresses(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &ClusterView<'_>) -> Option<Finding> {
-    let listed = || probed_pods.iter().filter_map(ProbedPod::nodes).flat_map(|nodes| &nodes.others);
+/// Nodes that respond, while others fail to reach them at an address that their pods no longer
+/// have.
+fn changed_addresses(
+    workload: &Workload,
+    probed_pods: &ProbedPods<'_>,
+    view: &ClusterView<'_>,
+) -> Option<Finding> {
+    let listed = || {
+        probed_pods
+            .iter()
+            .filter_map(ProbedPod::nodes)
+            .flat_map(|nodes| &nodes.others)
+    };
     let moved = view.nodes.values().filter_map(|entry| {
         let probed = view.probed_pod(entry)?;
-        let old = listed().find(|node| node.id == entry.node.id && node.is_failing && !probed.is_host(&node.host))?;
+        let old = listed().find(|node| {
+            node.id == entry.node.id && node.is_failing && !probed.is_host(&node.host)
+        })?;
         Some((probed, probed.pod.ip.as_ref()?, old))
     });
     let moved: Vec<_> = moved.collect();
     let (first, ip, old) = moved.first()?;
     // One node is enough: the others learn the addresses from its gossip.
-    let unmoved = probed_pods
-        .iter()
-        .find(|one| one.node().is_some() && moved.iter().all(|(other, ..)| other.name() != one.name()));
+    let unmoved = probed_pods.iter().find(|one| {
+        one.node().is_some() && moved.iter().all(|(other, ..)| other.name() != one.name())
+    });
     let from = unmoved.unwrap_or(first).pod;
     let (container, cli) = (
         super::ENGINE.container(from)?,
-        if first.server()?.version.title == "Valkey" { "valkey-cli" } else { "redis-cli" },
+        if first.server()?.version.title == "Valkey" {
+            "valkey-cli"
+        } else {
+            "redis-cli"
+        },
     );
     let others: Vec<String> = moved
         .iter()
@@ -261,7 +460,10 @@ fn changed_addresses(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &C
         .map(|(_, ip, _)| command("{}", &[ip]))
         .collect();
     let meet = Command::from(Call::Exec {
-        target: command("{} -c {} -n {}", &[&from.meta.name, &container, &from.meta.namespace]),
+        target: command(
+            "{} -c {} -n {}",
+            &[&from.meta.name, &container, &from.meta.namespace],
+        ),
         program: format!(
             "sh -c 'for ip in {}; do {cli} CLUSTER MEET $ip {}; done'",
             others.join(" "),
@@ -271,19 +473,34 @@ fn changed_addresses(workload: &Workload, probed_pods: &ProbedPods<'_>, view: &C
     let predicate = format!("lists {} at an old address", count(moved.len(), "node"));
     let evidence = format!("{} at {}, not {ip}", first.name(), one_line(&old.host));
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
-    let finding =
-        workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why).evidence(evidence);
-    Some(finding.option("introduce the nodes at their new addresses; add the login if there is one", meet).option(
-        "afterwards, run `CLUSTER REPLICATE` with the ID of its master on each replica that stays disconnected",
-        None,
-    ))
+    let finding = workload_finding(
+        Severity::Warning,
+        Code::AddressesChanged,
+        workload,
+        &predicate,
+        why,
+    )
+    .evidence(evidence);
+    Some(
+        finding
+            .option(
+                "introduce the nodes at their new addresses; add the login if there is one",
+                meet,
+            )
+            .option(
+                "afterwards, run `CLUSTER REPLICATE` with the ID of its master on each replica \
+                 that stays disconnected",
+                None,
+            ),
+    )
 }
 
 /// Slots without a master, or a cluster that is down because it has no majority.
 fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding> {
     let (served, by) = view.min_served_slots()?;
     let down = view.pods_reporting_down();
-    let why = "keys are unavailable; by default, the whole cluster refuses queries in this state (CLUSTERDOWN)";
+    let why = "keys are unavailable; by default, the whole cluster refuses queries in this state \
+               (CLUSTERDOWN)";
     let predicate = if served < SLOTS {
         let missing = SLOTS - served;
         format!("has no master for {missing} of {SLOTS} slots, according to {by}")
@@ -292,16 +509,34 @@ fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding
     } else {
         format!("is down according to {} (cluster_state fail)", few(&down))
     };
-    Some(workload_finding(Severity::Critical, Code::SlotsUnserved, workload, &predicate, why))
+    Some(workload_finding(
+        Severity::Critical,
+        Code::SlotsUnserved,
+        workload,
+        &predicate,
+        why,
+    ))
 }
 
-/// Nodes of this StatefulSet that others mark as failing. Failing nodes without a pod are reported as members without a pod.
+/// Nodes of this StatefulSet that others mark as failing. Failing nodes without a pod are reported
+/// as members without a pod.
 fn failing_nodes(view: &ClusterView<'_>) -> Vec<Finding> {
-    let failing = view.nodes.values().filter(|entry| !entry.failure_reporters.is_empty());
-    let reports = failing.filter_map(|entry| Some((view.probed_pod(entry)?, few(&entry.failure_reporters))));
+    let failing = view
+        .nodes
+        .values()
+        .filter(|entry| !entry.failure_reporters.is_empty());
+    let reports =
+        failing.filter_map(|entry| Some((view.probed_pod(entry)?, few(&entry.failure_reporters))));
     let to_finding = |(probed, by): (&ProbedPod<'_>, String)| {
-        let why = "a master is replaced only when a majority marks it as failing; a failing replica cannot take over";
-        pod_finding(Severity::Warning, Code::MemberDown, probed, &format!("is marked as failing by {by}"), why)
+        let why = "a master is replaced only when a majority marks it as failing; a failing \
+                   replica cannot take over";
+        pod_finding(
+            Severity::Warning,
+            Code::MemberDown,
+            probed,
+            &format!("is marked as failing by {by}"),
+            why,
+        )
     };
     reports.map(to_finding).collect()
 }
@@ -312,16 +547,35 @@ fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Optio
         view.nodes.values().any(|entry| {
             entry.node.master.as_ref() == Some(id)
                 && (entry.failure_reporters.is_empty()
-                    || view.probed_pod(entry).is_some_and(|probed| probed.server.is_ok()))
+                    || view
+                        .probed_pod(entry)
+                        .is_some_and(|probed| probed.server.is_ok()))
         })
     };
-    let alone = view.serving_masters().filter(|entry| !has_replica(&entry.node.id));
+    let alone = view
+        .serving_masters()
+        .filter(|entry| !has_replica(&entry.node.id));
     let names: Vec<String> = alone.map(|entry| view.display_name(entry)).collect();
     (!names.is_empty() && view.nodes.len() > 1).then(|| {
-        let (noun, has) = if names.len() == 1 { ("master", "has") } else { ("masters", "have") };
-        let message = format!("{noun} {} of {} {has} no replica", few(&names), workload.database_display());
-        let why = "their slots are unavailable while they are down, and there is no copy of their data";
-        Finding::sentence(Severity::Warning, Code::SingleCopy, workload.database_subject(), message).why(why)
+        let (noun, has) = if names.len() == 1 {
+            ("master", "has")
+        } else {
+            ("masters", "have")
+        };
+        let message = format!(
+            "{noun} {} of {} {has} no replica",
+            few(&names),
+            workload.database_display()
+        );
+        let why =
+            "their slots are unavailable while they are down, and there is no copy of their data";
+        Finding::sentence(
+            Severity::Warning,
+            Code::SingleCopy,
+            workload.database_subject(),
+            message,
+        )
+        .why(why)
     })
 }
 
@@ -329,7 +583,11 @@ fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Optio
 fn outside_cluster(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Finding> {
     probed.nodes().filter(|nodes| nodes.is_alone())?;
     let (predicate, evidence, why) = if view.nodes.is_empty() {
-        ("is not in a cluster yet", None, "it serves no slots until `redis-cli --cluster create` has created one")
+        (
+            "is not in a cluster yet",
+            None,
+            "it serves no slots until `redis-cli --cluster create` has created one",
+        )
     } else {
         (
             "is not in the cluster",
@@ -337,18 +595,42 @@ fn outside_cluster(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Fin
             "it serves no slots and replicates no master",
         )
     };
-    Some(pod_finding(Severity::Warning, Code::MemberNotServing, probed, predicate, why).optional_evidence(evidence))
+    Some(
+        pod_finding(
+            Severity::Warning,
+            Code::MemberNotServing,
+            probed,
+            predicate,
+            why,
+        )
+        .optional_evidence(evidence),
+    )
 }
 
 /// Slots that are being migrated, and nodes that are being added.
 fn membership_changing(probed: &ProbedPod<'_>) -> Option<Finding> {
-    let Nodes { myself, pending, .. } = probed.nodes()?;
+    let Nodes {
+        myself, pending, ..
+    } = probed.nodes()?;
     let predicate = match (myself.open_slots, pending) {
         (0, 0) => return None,
-        (0, pending) => format!("has {} in state handshake or noaddr", count(*pending, "node")),
-        (open, _) => format!("({}) is migrating or importing {}", short_id(&myself.id), count(open, "slot")),
+        (0, pending) => format!(
+            "has {} in state handshake or noaddr",
+            count(*pending, "node")
+        ),
+        (open, _) => format!(
+            "({}) is migrating or importing {}",
+            short_id(&myself.id),
+            count(open, "slot")
+        ),
     };
-    let why =
-        "nodes must not be added or removed meanwhile; `redis-cli --cluster fix` completes an interrupted migration";
-    Some(pod_finding(Severity::Note, Code::MembersChanging, probed, &predicate, why))
+    let why = "nodes must not be added or removed meanwhile; `redis-cli --cluster fix` completes \
+               an interrupted migration";
+    Some(pod_finding(
+        Severity::Note,
+        Code::MembersChanging,
+        probed,
+        &predicate,
+        why,
+    ))
 }

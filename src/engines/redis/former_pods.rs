@@ -1,4 +1,5 @@
-//! Sentinels never forget a replica or another sentinel, and a new pod often has another address and ID.
+//! Sentinels never forget a replica or another sentinel, and a new pod often has another address
+//! and ID.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,12 +15,22 @@ use crate::plan::{Effect, Process, Step, Timeout, Undo, When};
 /// A sentinel refreshes its view of the servers every 10 s.
 const RESET_TIMEOUT: Timeout = Timeout::seconds(120);
 
-/// The pods whose sentinels differ: all with one of their own, or else one that sees those in other pods.
+/// The pods whose sentinels differ: all with one of their own, or else one that sees those in other
+/// pods.
 pub(super) fn distinct_views<'p, 'a>(probed_pods: &'p ProbedPods<'a>) -> Vec<&'p ProbedPod<'a>> {
-    let own: Vec<_> = probed_pods.iter().filter(|probed| probed.details.sentinel.is_some()).collect();
-    let outside =
-        probed_pods.iter().filter(|probed| probed.sentinel_views().is_some()).min_by_key(|probed| !probed.is_master());
-    if own.is_empty() { Vec::from_iter(outside) } else { own }
+    let own: Vec<_> = probed_pods
+        .iter()
+        .filter(|probed| probed.details.sentinel.is_some())
+        .collect();
+    let outside = probed_pods
+        .iter()
+        .filter(|probed| probed.sentinel_views().is_some())
+        .min_by_key(|probed| !probed.is_master());
+    if own.is_empty() {
+        Vec::from_iter(outside)
+    } else {
+        own
+    }
 }
 
 /// The pods that the sentinels are to forget.
@@ -35,48 +46,85 @@ pub(super) enum Former<'a> {
     Removed(&'a [&'a str]),
 }
 
-/// Plans the reset of the sentinels. Each has found all others again before the next one is reset: otherwise none could agree on a
-/// failover meanwhile. Nothing is planned while another member is down, because it would be forgotten too.
+/// Plans the reset of the sentinels. Each has found all others again before the next one is reset:
+/// otherwise none could agree on a failover meanwhile. Nothing is planned while another member is
+/// down, because it would be forgotten too.
 pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<Step> {
     let is_removed = |probed: &ProbedPod<'_>| matches!(former, Former::Removed(gone) if gone.contains(&probed.name()));
-    let stays =
-        |probed: &ProbedPod<'_>| !is_removed(probed) && !matches!(former, Former::Rebuilt(pod) if pod == probed.name());
-    if probed_pods.iter().any(|probed| stays(probed) && probed.server.is_err()) {
+    let stays = |probed: &ProbedPod<'_>| {
+        !is_removed(probed) && !matches!(former, Former::Rebuilt(pod) if pod == probed.name())
+    };
+    if probed_pods
+        .iter()
+        .any(|probed| stays(probed) && probed.server.is_err())
+    {
         return Vec::new();
     }
-    let members: Vec<_> = probed_pods.iter().filter(|probed| !is_removed(probed)).collect();
-    let sentinels = members.iter().filter(|probed| probed.details.sentinel.is_some()).count();
+    let members: Vec<_> = probed_pods
+        .iter()
+        .filter(|probed| !is_removed(probed))
+        .collect();
+    let sentinels = members
+        .iter()
+        .filter(|probed| probed.details.sentinel.is_some())
+        .count();
     let reset = |probed: &ProbedPod<'_>| {
         let views = probed.sentinel_views()?.as_ref().ok()?;
         let is_stale = views.iter().any(|view| view.stale_entries(probed_pods) > 0);
-        let view = views.first().filter(|_| is_stale || !matches!(former, Former::Listed))?;
+        let view = views
+            .first()
+            .filter(|_| is_stale || !matches!(former, Former::Listed))?;
         let is_current = |address: &&Address| {
-            let owner = probed_pods.iter().find(|probed| probed.is_host(&address.host));
+            let owner = probed_pods
+                .iter()
+                .find(|probed| probed.is_host(&address.host));
             owner.map_or(address.is_up, |owner| !is_removed(owner))
         };
-        let [replicas, others] = [&view.replicas, &view.others].map(|list| list.iter().filter(is_current).count());
+        let [replicas, others] =
+            [&view.replicas, &view.others].map(|list| list.iter().filter(is_current).count());
         let (pod, name, sentinel) = (probed.name(), view.name.clone(), probed.sentinel_name());
-        let most = format!("{} {}", replicas.max(members.len() - 1), others.max(sentinels.saturating_sub(1)));
-        let is_exact =
-            Listing::ListsOnly { name: name.clone(), most }.of(pod, format!("{sentinel} lists no former pod"));
-        let is_complete = Listing::ListsAll { name: name.clone() }.of(pod, format!("{sentinel} lists all members"));
-        let Process { pod, container, operation } =
-            probed.ask_sentinel([RESET_SENTINEL, RESET_OUTSIDE_SENTINELS], &name)?;
-        let who = if probed.details.sentinel.is_some() { sentinel } else { "the sentinels".to_owned() };
+        let most = format!(
+            "{} {}",
+            replicas.max(members.len() - 1),
+            others.max(sentinels.saturating_sub(1))
+        );
+        let is_exact = Listing::ListsOnly {
+            name: name.clone(),
+            most,
+        }
+        .of(pod, format!("{sentinel} lists no former pod"));
+        let is_complete = Listing::ListsAll { name: name.clone() }
+            .of(pod, format!("{sentinel} lists all members"));
+        let Process {
+            pod,
+            container,
+            operation,
+        } = probed.ask_sentinel([RESET_SENTINEL, RESET_OUTSIDE_SENTINELS], &name)?;
+        let who = if probed.details.sentinel.is_some() {
+            sentinel
+        } else {
+            "the sentinels".to_owned()
+        };
         let effect = Effect::Poll {
             pod,
             container,
             operation,
             description: format!("make {who} forget former pods (SENTINEL RESET {name})"),
         };
-        let undo = Undo::NotNeeded { why: "sentinels find the members by themselves".to_owned() };
+        let undo = Undo::NotNeeded {
+            why: "sentinels find the members by themselves".to_owned(),
+        };
         Some(Step {
             when: When::UnlessApplied,
             requires: vec![is_complete],
             ..Step::observed(effect, is_exact, undo, RESET_TIMEOUT)
         })
     };
-    distinct_views(probed_pods).into_iter().filter(|probed| stays(probed)).filter_map(reset).collect()
+    distinct_views(probed_pods)
+        .into_iter()
+        .filter(|probed| stays(probed))
+        .filter_map(reset)
+        .collect()
 }
 
 /// The checks of what the sentinels of a pod list for the master of a `name`.
@@ -93,7 +141,10 @@ impl Condition for Listing {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let all = &read_pods(answers.pods, answers.outputs);
         let (Self::ListsAll { name } | Self::ListsOnly { name, .. }) = self;
-        let Some((own, Ok(views))) = all.named(pod).and_then(|own| Some((own, own.sentinel_views()?))) else {
+        let Some((own, Ok(views))) = all
+            .named(pod)
+            .and_then(|own| Some((own, own.sentinel_views()?)))
+        else {
             return Verdict::not_yet(format!("no sentinel of {pod} responds"));
         };
         let judge = |view: &MonitoredMaster| {
@@ -101,31 +152,53 @@ impl Condition for Listing {
                 Self::ListsAll { .. } => true,
                 Self::ListsOnly { most, .. } => {
                     let counts = [view.replicas.len(), view.others.len()];
-                    most.split(' ').zip(counts).all(|(most, count)| most.parse().is_ok_and(|most: usize| count <= most))
+                    most.split(' ')
+                        .zip(counts)
+                        .all(|(most, count)| most.parse().is_ok_and(|most: usize| count <= most))
                 }
             };
-            lists_all(own, view, all).and(holds_if(is_within, || format!("{} lists a former pod", own.sentinel_name())))
+            lists_all(own, view, all).and(holds_if(is_within, || {
+                format!("{} lists a former pod", own.sentinel_name())
+            }))
         };
         let verdicts = views.iter().filter(|view| view.name == *name).map(judge);
-        verdicts.reduce(Verdict::and).unwrap_or_else(|| Verdict::not_yet(format!("no sentinel monitors {name}")))
+        verdicts
+            .reduce(Verdict::and)
+            .unwrap_or_else(|| Verdict::not_yet(format!("no sentinel monitors {name}")))
     }
 }
 
 fn lists_all(own: &ProbedPod<'_>, view: &MonitoredMaster, probed_pods: &ProbedPods<'_>) -> Verdict {
     let is_listed = |probed: &&ProbedPod<'_>| {
         let has_sentinel = probed.details.sentinel.is_some() && probed.name() != own.name();
-        view.replicas.iter().chain([&view.master]).any(|address| probed.is_host(&address.host))
+        view.replicas
+            .iter()
+            .chain([&view.master])
+            .any(|address| probed.is_host(&address.host))
             && (!has_sentinel || view.lists_sentinel(probed))
     };
     match probed_pods.iter().find(|probed| !is_listed(probed)) {
-        Some(missing) => Verdict::not_yet(format!("{} has not found {} yet", own.sentinel_name(), missing.name())),
+        Some(missing) => Verdict::not_yet(format!(
+            "{} has not found {} yet",
+            own.sentinel_name(),
+            missing.name()
+        )),
         None => reaches_master(view, probed_pods),
     }
 }
 
-/// A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
+/// A sentinel finds the replicas only through the master: after a reset, it could not replace one
+/// that is down.
 fn reaches_master(monitored: &MonitoredMaster, probed_pods: &ProbedPods<'_>) -> Verdict {
-    let is_silent = |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
-    let is_reached = monitored.master.is_up && !monitored.failover_in_progress && !probed_pods.iter().any(is_silent);
-    holds_if(is_reached, || format!("the master of {} is down, or is being replaced", monitored.name))
+    let is_silent =
+        |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
+    let is_reached = monitored.master.is_up
+        && !monitored.failover_in_progress
+        && !probed_pods.iter().any(is_silent);
+    holds_if(is_reached, || {
+        format!(
+            "the master of {} is down, or is being replaced",
+            monitored.name
+        )
+    })
 }

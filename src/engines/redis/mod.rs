@@ -1,8 +1,9 @@
 //! Redis and Valkey: a master with replicas, with or without Sentinel, and Redis Cluster.
 //!
-//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster (`probe.sh`); another one per
-//! sentinel (`probe-sentinel.sh`). Roles come from the servers; sentinels only add whether a failover is possible.
-//! `tests/data/redis` was recorded from Redis 7.0.15 and Valkey 8.1.
+//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster
+//! (`probe.sh`); another one per sentinel (`probe-sentinel.sh`). Roles come from the servers;
+//! sentinels only add whether a failover is possible. `tests/data/redis` was recorded from Redis
+//! 7.0.15 and Valkey 8.1.
 
 mod cluster;
 mod cluster_removal;
@@ -27,11 +28,16 @@ mod tests;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter, RemovalMethod, Restart, Resync,
+    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter,
+    RemovalMethod, Restart, Resync,
 };
 
 /// The script of `exec`.
-const CONSOLE: &[&str] = &[include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("console.sh")];
+const CONSOLE: &[&str] = &[
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("console.sh"),
+];
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
@@ -49,7 +55,10 @@ pub(super) const ENGINE: Engine = Engine {
         judge::<promotion::PromotionCheck>,
     ],
     resync: Resync::Verified(resync::rebuild),
-    restart: Restart { risk: resync::restart_risk, ..Restart::PLAIN },
+    restart: Restart {
+        risk: resync::restart_risk,
+        ..Restart::PLAIN
+    },
     promoter: Some(Promoter {
         repair: promotion::repair,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
@@ -62,9 +71,19 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     role_probes: &[probe::ID],
     console: |_, _, words| Some(console_argv(CONSOLE, &[&["server"], words].concat())),
-    operations: Operations { pipes: operations::PIPES, cleanups: operations::CLEANUPS, ..operations::OPERATIONS },
-    copies: Copies { follow_empty: FollowEmpty::Primary, ..Copies::USUAL },
-    fixed_settings: FixedSettings { memory: "maxmemory", cpu: "io-threads" },
+    operations: Operations {
+        pipes: operations::PIPES,
+        cleanups: operations::CLEANUPS,
+        ..operations::OPERATIONS
+    },
+    copies: Copies {
+        follow_empty: FollowEmpty::Primary,
+        ..Copies::USUAL
+    },
+    fixed_settings: FixedSettings {
+        memory: "maxmemory",
+        cpu: "io-threads",
+    },
     addition: AdditionMethod {
         risk: Some("may start a second primary"),
         is_verified: true,

@@ -49,7 +49,11 @@ impl Nodes {
             }
         }
         let myself = myself.ok_or_else(|| "the node does not list itself".to_owned())?;
-        Ok(Self { myself, others, pending })
+        Ok(Self {
+            myself,
+            others,
+            pending,
+        })
     }
 
     /// Returns all nodes.
@@ -71,24 +75,36 @@ impl Nodes {
 impl ListedNode {
     fn read(line: &str) -> Option<(Self, Vec<&str>)> {
         let mut fields = line.split_whitespace();
-        let (id, address, flags, master) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+        let (id, address, flags, master) = (
+            fields.next()?,
+            fields.next()?,
+            fields.next()?,
+            fields.next()?,
+        );
         let rest: Vec<&str> = fields.skip(3).collect();
         let (state, slots) = rest.split_first()?;
         let flags: Vec<&str> = flags.split(',').collect();
         // Host and port, the cluster bus port after @, and a host name after a comma.
         let (host, port) = address.split('@').next()?.rsplit_once(':')?;
         let is_master = flags.contains(&"master");
-        let follows = flags.iter().any(|flag| matches!(*flag, "slave" | "replica"));
-        (is_master || follows || flags.contains(&"noflags") || flags.contains(&"handshake")).then_some(())?;
+        let follows = flags
+            .iter()
+            .any(|flag| matches!(*flag, "slave" | "replica"));
+        (is_master || follows || flags.contains(&"noflags") || flags.contains(&"handshake"))
+            .then_some(())?;
         (id.len() == ID_LENGTH && matches!(*state, "connected" | "disconnected")).then_some(())?;
-        let (open, served): (Vec<&str>, Vec<&str>) = slots.iter().partition(|slot| slot.starts_with('['));
+        let (open, served): (Vec<&str>, Vec<&str>) =
+            slots.iter().partition(|slot| slot.starts_with('['));
         let node = Self {
             id: id.to_owned(),
             host: host.to_owned(),
             port: port.to_owned(),
             master: Some(master.to_owned()).filter(|_| follows),
             is_failing: flags.iter().any(|flag| matches!(*flag, "fail" | "fail?")),
-            slots: served.iter().map(|range| count(range)).sum::<Option<u32>>()?,
+            slots: served
+                .iter()
+                .map(|range| count(range))
+                .sum::<Option<u32>>()?,
             open_slots: open.len(),
         };
         Some((node, flags))
@@ -102,7 +118,9 @@ const ID_LENGTH: usize = 40;
 fn count(range: &str) -> Option<u32> {
     let (first, last) = range.split_once('-').unwrap_or((range, range));
     let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
-    last.checked_sub(first)?.checked_add(1).filter(|count| *count <= SLOTS)
+    last.checked_sub(first)?
+        .checked_add(1)
+        .filter(|count| *count <= SLOTS)
 }
 
 #[cfg(test)]
@@ -119,11 +137,23 @@ f044104a1057dbd2b486e7c6bb126ba3dedde746 fd00::7:6379@16379 slave,fail? b151867a
     #[test]
     fn nodes_are_read_with_their_slots_and_masters() {
         let nodes = Nodes::read(HEALTHY).unwrap();
-        assert_eq!((nodes.myself.slots, nodes.myself.open_slots, nodes.pending), (5461, 1, 1));
-        let [master, replica] = nodes.others.as_slice() else { panic!("{nodes:?}") };
-        assert_eq!((master.host.as_str(), master.port.as_str(), master.slots), ("10.0.0.2", "6379", 5462));
         assert_eq!(
-            (replica.host.as_str(), replica.master.as_ref(), replica.is_failing),
+            (nodes.myself.slots, nodes.myself.open_slots, nodes.pending),
+            (5461, 1, 1)
+        );
+        let [master, replica] = nodes.others.as_slice() else {
+            panic!("{nodes:?}")
+        };
+        assert_eq!(
+            (master.host.as_str(), master.port.as_str(), master.slots),
+            ("10.0.0.2", "6379", 5462)
+        );
+        assert_eq!(
+            (
+                replica.host.as_str(),
+                replica.master.as_ref(),
+                replica.is_failing
+            ),
             ("fd00::7", Some(&master.id), true)
         );
         assert!(!nodes.is_alone());
@@ -131,7 +161,12 @@ f044104a1057dbd2b486e7c6bb126ba3dedde746 fd00::7:6379@16379 slave,fail? b151867a
 
     #[test]
     fn anything_but_a_node_list_is_an_error() {
-        for text in ["", "ERR This instance has cluster support disabled", "{}", &HEALTHY[..60]] {
+        for text in [
+            "",
+            "ERR This instance has cluster support disabled",
+            "{}",
+            &HEALTHY[..60],
+        ] {
             assert!(Nodes::read(text).is_err(), "{text}");
         }
     }

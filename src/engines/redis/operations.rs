@@ -46,7 +46,8 @@ operations! {
     SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
 }
 
-pub(super) const PIPES: &[(Definition, Definition)] = &[(ROLE, CONFIGURE_REPLICA), (SHOW_CONFIG, SEED_CONFIG)];
+pub(super) const PIPES: &[(Definition, Definition)] =
+    &[(ROLE, CONFIGURE_REPLICA), (SHOW_CONFIG, SEED_CONFIG)];
 
 pub(super) const CLEANUPS: &[Definition] = &[SET_PRIORITY, UNFENCE];
 
@@ -56,7 +57,15 @@ fn server(text: &str, args: &[&str]) -> Vec<String> {
 
 /// A script in the container of a server, for the sentinels in other pods.
 fn outside(text: &str, args: &[&str]) -> Vec<String> {
-    server(&[include_str!("sentinels.sh"), include_str!("each-sentinel.sh"), text].concat(), args)
+    server(
+        &[
+            include_str!("sentinels.sh"),
+            include_str!("each-sentinel.sh"),
+            text,
+        ]
+        .concat(),
+        args,
+    )
 }
 
 fn sentinel(text: &str, args: &[&str]) -> Vec<String> {
@@ -64,6 +73,10 @@ fn sentinel(text: &str, args: &[&str]) -> Vec<String> {
 }
 
 fn script(text: &str, process: &str, args: &[&str]) -> Vec<String> {
-    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
+    let client = concat!(
+        include_str!("../env_or_file.sh"),
+        include_str!("client.sh"),
+        include_str!("change.sh")
+    );
     change_argv(&[client, text].concat(), &[&[process], args].concat())
 }

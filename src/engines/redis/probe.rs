@@ -28,8 +28,16 @@ const SENTINEL_SCRIPT: &str = concat!(
 
 /// Builds the probes of a pod: one for its server, and one for its sentinel if it has one.
 pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-    let arguments = if recognise::sentinel(pod).is_some() { &["server"][..] } else { &["server", "with-sentinels"] };
-    let server = Probe { id: ID, container: container.clone(), argv: probe_argv(SERVER_SCRIPT, arguments) };
+    let arguments = if recognise::sentinel(pod).is_some() {
+        &["server"][..]
+    } else {
+        &["server", "with-sentinels"]
+    };
+    let server = Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SERVER_SCRIPT, arguments),
+    };
     let sentinel = recognise::sentinel(pod).map(|container| Probe {
         id: SENTINEL_ID,
         container,

@@ -1,4 +1,5 @@
-//! How Redis and Valkey are recognised, and which containers of a pod are the server and the sentinel.
+//! How Redis and Valkey are recognised, and which containers of a pod are the server and the
+//! sentinel.
 
 use crate::engine::fingerprint::{Fingerprint, Recognition, split_name};
 use crate::model::{ContainerName, ContainerSpec, Pod};
@@ -33,7 +34,12 @@ pub(super) const FINGERPRINT: Fingerprint = Fingerprint {
         "shake",
     ],
     ports: &[[6379, 16379], [6379, SENTINEL_PORT]],
-    variables: &["REDIS_REPLICATION_MODE", "VALKEY_REPLICATION_MODE", "REDIS_AOF_ENABLED", "VALKEY_AOF_ENABLED"],
+    variables: &[
+        "REDIS_REPLICATION_MODE",
+        "VALKEY_REPLICATION_MODE",
+        "REDIS_AOF_ENABLED",
+        "VALKEY_AOF_ENABLED",
+    ],
 };
 
 /// Marks a sentinel in the names of images and containers.
@@ -45,14 +51,23 @@ const SENTINEL_PORT: u16 = 26379;
 /// Returns the container of the sentinel that runs in the same pod as a server.
 pub(super) fn sentinel(pod: &Pod) -> Option<ContainerName> {
     let server = FINGERPRINT.container(pod);
-    let mut others = pod.containers.iter().filter(|container| Some(&container.name) != server.as_ref());
-    others.find(|container| is_sentinel(container)).map(|container| container.name.clone())
+    let mut others = pod
+        .containers
+        .iter()
+        .filter(|container| Some(&container.name) != server.as_ref());
+    others
+        .find(|container| is_sentinel(container))
+        .map(|container| container.name.clone())
 }
 
 fn is_sentinel(container: &ContainerSpec) -> bool {
-    let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
+    let (image, name) = (
+        split_name(container.image_base()),
+        split_name(container.name.as_str()),
+    );
     let is_exporter = |word: &String| word == "exporter" || word == "metrics";
-    let named = image.iter().chain(&name).any(|word| word == SENTINEL) && !image.iter().chain(&name).any(is_exporter);
+    let named = image.iter().chain(&name).any(|word| word == SENTINEL)
+        && !image.iter().chain(&name).any(is_exporter);
     named || container.ports.contains(&SENTINEL_PORT)
 }
 
@@ -62,7 +77,12 @@ mod tests {
     use crate::model::Workload;
 
     fn spec(name: &str, image: &str, ports: &[u16]) -> ContainerSpec {
-        ContainerSpec { name: name.into(), image: image.to_owned(), ports: ports.to_vec(), ..ContainerSpec::default() }
+        ContainerSpec {
+            name: name.into(),
+            image: image.to_owned(),
+            ports: ports.to_vec(),
+            ..ContainerSpec::default()
+        }
     }
 
     fn evidence(containers: Vec<ContainerSpec>) -> Option<String> {
@@ -76,11 +96,21 @@ mod tests {
         for (image, by) in [
             ("redis:7.2-alpine", "image redis:7.2-alpine"),
             ("docker.io/bitnami/redis:7.4.2", "image redis:7.4.2"),
-            ("docker.io/bitnami/redis-cluster:7.4.2", "image redis-cluster:7.4.2"),
-            ("redis/redis-stack-server:latest", "image redis-stack-server:latest"),
+            (
+                "docker.io/bitnami/redis-cluster:7.4.2",
+                "image redis-cluster:7.4.2",
+            ),
+            (
+                "redis/redis-stack-server:latest",
+                "image redis-stack-server:latest",
+            ),
             ("valkey/valkey:8.1", "image valkey:8.1"),
         ] {
-            assert_eq!(evidence(vec![spec("main", image, &[])]).as_deref(), Some(by), "{image}");
+            assert_eq!(
+                evidence(vec![spec("main", image, &[])]).as_deref(),
+                Some(by),
+                "{image}"
+            );
         }
     }
 
@@ -105,20 +135,41 @@ mod tests {
     #[test]
     fn server_and_sentinel_containers_are_distinguished() {
         let containers_of = |containers: Vec<ContainerSpec>| {
-            let pod = Pod { containers, ..Pod::default() };
-            (FINGERPRINT.container(&pod).map(|name| name.0), sentinel(&pod).map(|name| name.0))
+            let pod = Pod {
+                containers,
+                ..Pod::default()
+            };
+            (
+                FINGERPRINT.container(&pod).map(|name| name.0),
+                sentinel(&pod).map(|name| name.0),
+            )
         };
-        let expected = |server: &str, sidecar: Option<&str>| (Some(server.to_owned()), sidecar.map(str::to_owned));
+        let expected = |server: &str, sidecar: Option<&str>| {
+            (Some(server.to_owned()), sidecar.map(str::to_owned))
+        };
         let server = || spec("redis", "bitnami/redis:7", &[6379]);
         let exporter = || spec("metrics", "bitnami/redis-exporter:1", &[9121]);
-        assert_eq!(containers_of(vec![server(), exporter()]), expected("redis", None));
         assert_eq!(
-            containers_of(vec![spec("sentinel", "bitnami/redis-sentinel:7", &[26379]), exporter(), server()]),
+            containers_of(vec![server(), exporter()]),
+            expected("redis", None)
+        );
+        assert_eq!(
+            containers_of(vec![
+                spec("sentinel", "bitnami/redis-sentinel:7", &[26379]),
+                exporter(),
+                server()
+            ]),
             expected("redis", Some("sentinel"))
         );
         let watcher = spec("watcher", "redis:7", &[26379]);
-        assert_eq!(containers_of(vec![server(), watcher]), expected("redis", Some("watcher")));
+        assert_eq!(
+            containers_of(vec![server(), watcher]),
+            expected("redis", Some("watcher"))
+        );
         let exporter = spec("sentinel-exporter", "oliver006/redis_exporter:v1", &[9121]);
-        assert_eq!(containers_of(vec![server(), exporter]), expected("redis", None));
+        assert_eq!(
+            containers_of(vec![server(), exporter]),
+            expected("redis", None)
+        );
     }
 }

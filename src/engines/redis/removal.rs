@@ -1,4 +1,5 @@
-//! Removal of a replica: nothing may replicate from it, writes must not require it, and the sentinels must forget it.
+//! Removal of a replica: nothing may replicate from it, writes must not require it, and the
+//! sentinels must forget it.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +25,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     let removed = probed_pods.named(request.name.as_str());
     // More members than this one may be removed in the same run.
-    let (remaining, removed_pods): (Vec<_>, Vec<_>) =
-        probed_pods.iter().partition(|probed| request.remains(probed.pod));
+    let (remaining, removed_pods): (Vec<_>, Vec<_>) = probed_pods
+        .iter()
+        .partition(|probed| request.remains(probed.pod));
     let mut objections = Vec::from_iter(check_no_cascade(answers, &request.name));
     objections.extend(check_min_replicas(&probed_pods, &removed_pods));
     for probed in &remaining {
@@ -33,7 +35,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             None => {}
             Some(Err(why)) => objections.push(
                 Rule::Manager
-                    .unknown(format!("the sentinel of {} does not respond ({why})", probed.name()))
+                    .unknown(format!(
+                        "the sentinel of {} does not respond ({why})",
+                        probed.name()
+                    ))
                     .limit("every remaining sentinel must forget the member"),
             ),
             Some(Ok(all)) => {
@@ -48,8 +53,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     // The highest ordinal goes first.
     let order = |name: &str| (name.len(), name.to_owned());
     let names = removed_pods.iter().map(|probed| probed.name());
-    let gone: Vec<_> = names.filter(|name| order(name) >= order(request.name.as_str())).collect();
-    let rejoin_check = answers.topology.member(&request.name).and_then(rejoin_check);
+    let gone: Vec<_> = names
+        .filter(|name| order(name) >= order(request.name.as_str()))
+        .collect();
+    let rejoin_check = answers
+        .topology
+        .member(&request.name)
+        .and_then(rejoin_check);
     Removal {
         objections,
         removed_when: removed.and_then(disconnected_check).into_iter().collect(),
@@ -59,7 +69,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
 }
 
-/// A member that replicates now must do so again after its removal is undone. Its pod is ready before that.
+/// A member that replicates now must do so again after its removal is undone. Its pod is ready
+/// before that.
 fn rejoin_check(member: &Member) -> Option<Check> {
     (member.receiving == Some(Known::Value(true))).then(|| replicating_check(&member.pod))
 }
@@ -71,13 +82,30 @@ pub(super) fn replicating_check(pod: &PodName) -> Check {
 
 /// Replicas of the removed replica would stop replicating.
 pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
-    check_no_followers(answers, pod, "make them replicate from the master first (`REPLICAOF`)")
+    check_no_followers(
+        answers,
+        pod,
+        "make them replicate from the master first (`REPLICAOF`)",
+    )
 }
 
 /// The master must not refuse writes because of missing replicas.
-fn check_min_replicas(probed_pods: &ProbedPods<'_>, removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
-    let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
-    let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
+fn check_min_replicas(
+    probed_pods: &ProbedPods<'_>,
+    removed_pods: &[&ProbedPod<'_>],
+) -> Option<Objection> {
+    let masters: Vec<&ProbedPod<'_>> = probed_pods
+        .iter()
+        .filter(|probed| probed.is_master())
+        .collect();
+    let [
+        ProbedPod {
+            server: Ok(master), ..
+        },
+    ] = masters.as_slice()
+    else {
+        return None;
+    };
     let rule = "the master must keep enough replicas to accept writes";
     Some(match min_replicas_violation(master, removed_pods)? {
         Known::Value(why) => Rule::MinReplicas
@@ -88,7 +116,8 @@ fn check_min_replicas(probed_pods: &ProbedPods<'_>, removed_pods: &[&ProbedPod<'
     })
 }
 
-/// Returns the objections if the remaining sentinels could not run a failover, or if one is running.
+/// Returns the objections if the remaining sentinels could not run a failover, or if one is
+/// running.
 fn check_sentinel_quorum(
     monitored: &MonitoredMaster,
     probed: &ProbedPod<'_>,
@@ -96,21 +125,37 @@ fn check_sentinel_quorum(
 ) -> Vec<Objection> {
     let mut found = Vec::new();
     if monitored.failover_in_progress {
-        let measured = format!("the sentinel of {} is running a failover of {}", probed.name(), monitored.name);
-        found.push(Rule::Manager.transient(measured).limit("no member can be removed during a failover"));
+        let measured = format!(
+            "the sentinel of {} is running a failover of {}",
+            probed.name(),
+            monitored.name
+        );
+        found.push(
+            Rule::Manager
+                .transient(measured)
+                .limit("no member can be removed during a failover"),
+        );
     }
     let known = monitored.others.len() + 1;
     // Behind a proxy, sentinels list each other under other addresses.
     let is_counted = |one: &&&ProbedPod<'_>| {
-        one.details.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one))
+        one.details
+            .sentinel
+            .as_ref()
+            .is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one))
     };
     let removed_count = removed_pods.iter().filter(is_counted).count();
     // Sentinels never forget one that is gone.
-    let is_dead = |other: &&Address| !other.is_up && !removed_pods.iter().any(|one| one.is_host(&other.host));
-    let left = known.saturating_sub(removed_count + monitored.others.iter().filter(is_dead).count());
+    let is_dead =
+        |other: &&Address| !other.is_up && !removed_pods.iter().any(|one| one.is_host(&other.host));
+    let left =
+        known.saturating_sub(removed_count + monitored.others.iter().filter(is_dead).count());
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
-        let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
+        let rule = format!(
+            "a failover needs a majority of the sentinels, and the quorum of {}",
+            monitored.quorum
+        );
         let hint = format!(
             "lower the quorum (`{}`), or keep more sentinels",
             crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
@@ -118,8 +163,10 @@ fn check_sentinel_quorum(
         found.push(Rule::Tolerance.permanent(measured).limit(rule).hint(hint));
     } else if removed_count > 0 && left < SAFE_SIZE {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
-        let rule =
-            format!("with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the master fails");
+        let rule = format!(
+            "with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the \
+             master fails"
+        );
         found.push(Rule::Tolerance.permanent(measured).limit(rule));
     }
     found
@@ -128,7 +175,10 @@ fn check_sentinel_quorum(
 /// Builds the check that no server lists the member as its replica.
 fn disconnected_check(removed: &ProbedPod<'_>) -> Option<Check> {
     let (name, ip) = (removed.name(), removed.pod.ip.clone()?);
-    Some(RemovalCheck::Disconnected { ip }.of(name, format!("no server lists {name} as its replica")))
+    Some(
+        RemovalCheck::Disconnected { ip }
+            .of(name, format!("no server lists {name} as its replica")),
+    )
 }
 
 /// The checks of a removal.
@@ -150,13 +200,20 @@ impl Condition for RemovalCheck {
 }
 
 fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
-    let member = topology.members.iter().find(|member| member.pod.as_str() == pod);
+    let member = topology
+        .members
+        .iter()
+        .find(|member| member.pod.as_str() == pod);
     match member.map(|member| (&member.role, &member.receiving)) {
         None => Verdict::unknown(format!("pod {pod} not found")),
-        Some((Known::Unknown(why), _)) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
+        Some((Known::Unknown(why), _)) => {
+            Verdict::unknown(format!("the role of {pod} is unknown ({why})"))
+        }
         Some((Known::Value(Role::Primary), _)) => Verdict::broken(format!("{pod} is a master now")),
         Some((Known::Value(_), Some(Known::Value(true)))) => Verdict::Holds,
-        Some((Known::Value(_), _)) => Verdict::not_yet(format!("{pod} does not replicate from its master yet")),
+        Some((Known::Value(_), _)) => {
+            Verdict::not_yet(format!("{pod} does not replicate from its master yet"))
+        }
     }
 }
 
@@ -164,11 +221,22 @@ fn is_disconnected(name: &str, ip: &str, probed_pods: &ProbedPods<'_>) -> Verdic
     let others = probed_pods.except(name);
     others.fold(Verdict::Holds, |sum, probed| {
         sum.and(match &probed.server {
-            Err(why) => Verdict::unknown(format!("the replicas of {} are unknown ({why})", probed.name())),
+            Err(why) => Verdict::unknown(format!(
+                "the replicas of {} are unknown ({why})",
+                probed.name()
+            )),
             Ok(server) => {
-                let is_member = |host: &str| is_at(&probed.pod.meta.namespace, name, Some(ip), host);
-                match server.followers.iter().find(|follower| is_member(&follower.host)) {
-                    Some(_) => Verdict::not_yet(format!("{} still lists {name} as its replica", probed.name())),
+                let is_member =
+                    |host: &str| is_at(&probed.pod.meta.namespace, name, Some(ip), host);
+                match server
+                    .followers
+                    .iter()
+                    .find(|follower| is_member(&follower.host))
+                {
+                    Some(_) => Verdict::not_yet(format!(
+                        "{} still lists {name} as its replica",
+                        probed.name()
+                    )),
                     None => Verdict::Holds,
                 }
             }

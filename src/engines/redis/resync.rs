@@ -10,42 +10,78 @@ use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Known, Member, Objection, PodName};
 use crate::plan::{Check, Step, Undo};
 
-/// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the others as its replicas.
+/// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the
+/// others as its replicas.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     match resynced_when(answers, request.name) {
         Err(objection) => Rebuild::refused(objection),
         // The sentinels attach it, and clients ask them for the master.
         Ok(check) if answers.topology.has_failover_manager() => {
-            let after = forget(&read_pods(answers.pods, answers.outputs), Former::Rebuilt(request.name.as_str()));
-            Rebuild { resynced_when: Some(check), after, ..Rebuild::default() }
+            let after = forget(
+                &read_pods(answers.pods, answers.outputs),
+                Former::Rebuilt(request.name.as_str()),
+            );
+            Rebuild {
+                resynced_when: Some(check),
+                after,
+                ..Rebuild::default()
+            }
         }
         Ok(check) => {
-            let unknown =
-                || Rebuild::by_template("may start as a master, and the address of the present one is unknown");
-            Rebuild { resynced_when: Some(check), ..attach(answers, request).unwrap_or_else(unknown) }
+            let unknown = || {
+                Rebuild::by_template(
+                    "may start as a master, and the address of the present one is unknown",
+                )
+            };
+            Rebuild {
+                resynced_when: Some(check),
+                ..attach(answers, request).unwrap_or_else(unknown)
+            }
         }
     }
 }
 
-/// Gives the new volume the configuration of a replica. If the configuration is not on a volume, the member is attached as soon as it responds.
+/// Gives the new volume the configuration of a replica. If the configuration is not on a volume,
+/// the member is attached as soon as it responds.
 fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Rebuild> {
-    let (name, probed_pods) = (request.name.as_str(), read_pods(answers.pods, answers.outputs));
-    let master =
-        request.servers.iter().find(|one| answers.topology.primaries().any(|master| master.pod == one.name()))?;
+    let (name, probed_pods) = (
+        request.name.as_str(),
+        read_pods(answers.pods, answers.outputs),
+    );
+    let master = request.servers.iter().find(|one| {
+        answers
+            .topology
+            .primaries()
+            .any(|master| master.pod == one.name())
+    })?;
     let server = probed_pods.answer_of(&master.pod.name).ok()?;
     // Replicas may use a port other than the one that the master reports, for TLS.
-    let port =
-        probed_pods.servers().find_map(|server| Some(&server.upstream.as_ref()?.port)).or(server.port.as_ref())?;
+    let port = probed_pods
+        .servers()
+        .find_map(|server| Some(&server.upstream.as_ref()?.port))
+        .or(server.port.as_ref())?;
     let host = master.host.as_deref()?;
-    let Some(file) = server.file.as_deref().filter(|file| is_on_pvc(request.workload, &master.container, file)) else {
-        let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
+    let Some(file) = server
+        .file
+        .as_deref()
+        .filter(|file| is_on_pvc(request.workload, &master.container, file))
+    else {
+        let undo = Undo::NotNeeded {
+            why: "replicas always replicate from the current master".to_owned(),
+        };
         return Some(Rebuild {
-            after: vec![Step { undo, ..demote((request.workload, name), master, host, port) }],
+            after: vec![Step {
+                undo,
+                ..demote((request.workload, name), master, host, port)
+            }],
             ..Rebuild::default()
         });
     };
     let clone = Rejoin {
-        description: format!("configure the new volume for a replica of {}, in a helper pod", master.pod.name),
+        description: format!(
+            "configure the new volume for a replica of {}, in a helper pod",
+            master.pod.name
+        ),
         operation: operations::SEED_CONFIG.with(&[file, host, port, name]),
         input: Some(master.process(operations::SHOW_CONFIG.with(&[]))),
         port: None,
@@ -54,34 +90,46 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
         rejoined_when: Vec::new(),
         after: Vec::new(),
     };
-    Some(Rebuild { clone: Some(clone), ..Rebuild::default() })
+    Some(Rebuild {
+        clone: Some(clone),
+        ..Rebuild::default()
+    })
 }
 
-/// Returns the check that a replica has resynced, or the reason why it must not start on an empty volume.
-pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Result<Check, Objection> {
+/// Returns the check that a replica has resynced, or the reason why it must not start on an empty
+/// volume.
+pub(super) fn resynced_when(
+    answers: &ProbeAnswers<'_>,
+    name: &PodName,
+) -> Result<Check, Objection> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     if is_cluster(&probed_pods) {
-        let description =
-            "a Redis Cluster node stores its ID on its volume: with an empty one it would not belong to the cluster";
+        let description = "a Redis Cluster node stores its ID on its volume: with an empty one it \
+                           would not belong to the cluster";
         return Err(no_resync(description));
     }
     let masters: Vec<&Member> = answers.topology.primaries().collect();
     match masters.as_slice() {
-        [master] if master.pod == *name => {
-            Err(no_resync(format!("{name} is the master: the other members replicate from it"))
-                .hint("promote another member first"))
-        }
+        [master] if master.pod == *name => Err(no_resync(format!(
+            "{name} is the master: the other members replicate from it"
+        ))
+        .hint("promote another member first")),
         [_] => check_no_cascade(answers, name).map_or_else(|| Ok(replicating_check(name)), Err),
         [] => Err(no_resync("no member is known to be the master")),
-        [_, _, ..] => Err(no_resync("several members are masters: it is unknown which one has the current data")),
+        [_, _, ..] => Err(no_resync(
+            "several members are masters: it is unknown which one has the current data",
+        )),
     }
 }
 
-/// A master that restarts has only what it had saved, and its replicas discard everything else when they resync from it.
+/// A master that restarts has only what it had saved, and its replicas discard everything else when
+/// they resync from it.
 pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     // Its settings may be only in memory, or its ConfigMap may have changed.
-    let own = probed_pods.named(name.as_str()).filter(|probed| probed.is_master());
+    let own = probed_pods
+        .named(name.as_str())
+        .filter(|probed| probed.is_master());
     // A clean shutdown saves everything.
     if own
         .and_then(ProbedPod::server)
@@ -89,14 +137,21 @@ pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option
     {
         return None;
     }
-    if own.and_then(ProbedPod::server).is_some_and(|server| server.followers.is_empty()) {
+    if own
+        .and_then(ProbedPod::server)
+        .is_some_and(|server| server.followers.is_empty())
+    {
         return Some(format!(
-            "{name} has no replica, and starts empty if its configuration has another appendonly or dir than it runs with"
+            "{name} has no replica, and starts empty if its configuration has another appendonly \
+             or dir than it runs with"
         ));
     }
     let others = || probed_pods.except(name.as_str());
     let has_lost_its_master = |probed: &ProbedPod<'_>| {
-        probed.server().and_then(|server| server.upstream.as_ref()).is_some_and(|upstream| !upstream.is_up)
+        probed
+            .server()
+            .and_then(|server| server.upstream.as_ref())
+            .is_some_and(|upstream| !upstream.is_up)
     };
     let has_no_master = others().next().is_some() && !others().any(ProbedPod::is_master);
     (has_no_master || others().any(has_lost_its_master))

@@ -18,7 +18,8 @@ pub(super) struct MonitoredMaster {
     pub(super) name: String,
     /// The master's address.
     pub(super) master: Address,
-    /// Whether the master has ever answered this sentinel. A new sentinel that cannot log in is flagged only after `down-after-milliseconds`.
+    /// Whether the master has ever answered this sentinel. A new sentinel that cannot log in is
+    /// flagged only after `down-after-milliseconds`.
     has_reached_master: bool,
     /// Number of sentinels that must agree that the master is down.
     pub(super) quorum: u32,
@@ -45,36 +46,69 @@ pub(super) struct Address {
 }
 
 /// Parses the answer of a pod's sentinel; `None` if it has none.
-pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
-    let was_probed = outputs.iter().any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
-    was_probed.then(|| monitored(&parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?, ""))
+pub(super) fn read(
+    outputs: &[&ProbeOutput],
+    pod: &Pod,
+) -> Option<Result<Vec<MonitoredMaster>, String>> {
+    let was_probed = outputs
+        .iter()
+        .any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
+    was_probed.then(|| {
+        monitored(
+            &parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?,
+            "",
+        )
+    })
 }
 
-/// Parses what each sentinel outside the database says about the master of a pod's server; `None` if that has found none.
-pub(super) fn read_outside(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
+/// Parses what each sentinel outside the database says about the master of a pod's server; `None`
+/// if that has found none.
+pub(super) fn read_outside(
+    outputs: &[&ProbeOutput],
+    pod: &Pod,
+) -> Option<Result<Vec<MonitoredMaster>, String>> {
     let parts = parts(answer::stdout_of(outputs, pod, probe::ID).ok()?).ok()?;
     let view = |at: &str| {
-        let mut all = monitored(&parts, at).map_err(|why| format!("{}: {why}", one_line(&at[1..])))?;
+        let mut all =
+            monitored(&parts, at).map_err(|why| format!("{}: {why}", one_line(&at[1..])))?;
         // It may monitor other databases as well.
         let is_only = all.len() == 1;
-        all.retain(|one| is_only || one.replicas.iter().chain([&one.master]).any(|address| pod.is_host(&address.host)));
+        all.retain(|one| {
+            is_only
+                || one
+                    .replicas
+                    .iter()
+                    .chain([&one.master])
+                    .any(|address| pod.is_host(&address.host))
+        });
         Ok(all)
     };
     let views: Vec<_> = parts
         .keys()
-        .filter_map(|name| name.strip_prefix("masters").filter(|at| at.starts_with('@')))
+        .filter_map(|name| {
+            name.strip_prefix("masters")
+                .filter(|at| at.starts_with('@'))
+        })
         .map(view)
         .collect();
-    (!views.is_empty()).then(|| views.into_iter().collect::<Result<Vec<_>, String>>().map(|all| all.concat()))
+    (!views.is_empty()).then(|| {
+        views
+            .into_iter()
+            .collect::<Result<Vec<_>, String>>()
+            .map(|all| all.concat())
+    })
 }
 
 /// `at` is empty for the sentinel of the pod itself, and else `@HOST:PORT`.
 fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMaster>, String> {
-    let masters = parts.get(format!("masters{at}").as_str()).ok_or("unexpected output: no masters")?;
+    let masters = parts
+        .get(format!("masters{at}").as_str())
+        .ok_or("unexpected output: no masters")?;
     if !at.is_empty() && records(masters).is_empty() {
         return Err(one_line(masters));
     }
-    let part = |section: &str, name: &str| parts.get(format!("{section}{at} {name}").as_str()).copied();
+    let part =
+        |section: &str, name: &str| parts.get(format!("{section}{at} {name}").as_str()).copied();
     let monitored = records(masters).into_iter().map(|record| {
         let name = record.text("name")?;
         Some(MonitoredMaster {
@@ -82,43 +116,69 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
             master: record.address()?,
             has_reached_master: record.has_answered(),
             quorum: record.text("quorum")?.parse().ok()?,
-            failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
+            failover_in_progress: record
+                .text("flags")?
+                .split(',')
+                .any(|flag| flag.starts_with("failover")),
             replicas: addresses(part("replicas", name)?)?,
             others: addresses(part("sentinels", name)?)?,
             failover_blocked: match part("ckquorum", name) {
                 Some(reply) if reply.starts_with("OK ") => Known::Value(None),
-                Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(one_line(reply))),
+                Some(reply) if reply.starts_with("NOQUORUM ") => {
+                    Known::Value(Some(one_line(reply)))
+                }
                 Some(reply) => Known::Unknown(one_line(reply)),
                 None => Known::unknown("not reported"),
             },
         })
     });
-    monitored.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
+    monitored
+        .collect::<Option<Vec<_>>>()
+        .ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
 }
 
 impl MonitoredMaster {
-    /// The replicas and sentinels that it considers down, and that belong to no pod: a new pod has another address.
+    /// The replicas and sentinels that it considers down, and that belong to no pod: a new pod has
+    /// another address.
     pub(super) fn stale_entries(&self, probed_pods: &ProbedPods<'_>) -> usize {
-        let is_stale =
-            |address: &&Address| !address.is_up && !probed_pods.iter().any(|probed| probed.is_host(&address.host));
-        self.replicas.iter().chain(&self.others).filter(is_stale).count()
+        let is_stale = |address: &&Address| {
+            !address.is_up
+                && !probed_pods
+                    .iter()
+                    .any(|probed| probed.is_host(&address.host))
+        };
+        self.replicas
+            .iter()
+            .chain(&self.others)
+            .filter(is_stale)
+            .count()
     }
 
     /// Whether one of the other sentinels runs in this pod.
     pub(super) fn lists_sentinel(&self, probed: &ProbedPod<'_>) -> bool {
-        self.others.iter().any(|address| probed.is_host(&address.host))
+        self.others
+            .iter()
+            .any(|address| probed.is_host(&address.host))
     }
 
     /// The sentinels that elect the one to run a failover, as the sentinel of `own` lists them.
     pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Part {
         let vote = |address: &Address| {
-            let probed = probed_pods.iter().find(|probed| probed.is_host(&address.host));
+            let probed = probed_pods
+                .iter()
+                .find(|probed| probed.is_host(&address.host));
             let is_cut_off = |one: &Self| one.name == self.name && !one.has_reached_master;
             let works = probed
                 .is_none_or(|probed| matches!(&probed.details.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
             PartCopy::new(None, address.is_up && works)
         };
-        Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))
+        Part::voters(
+            "sentinel",
+            self.others
+                .iter()
+                .map(vote)
+                .chain([PartCopy::new(Some(own.pod.name()), true)]),
+        )
     }
 }
 
@@ -127,19 +187,33 @@ struct Record<'a>(Vec<(&'a str, &'a str)>);
 
 impl<'a> Record<'a> {
     fn text(&self, name: &str) -> Option<&'a str> {
-        self.0.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
+        self.0
+            .iter()
+            .find(|(key, _)| *key == name)
+            .map(|(_, value)| *value)
     }
 
-    /// A failover clears the run ID until the next `INFO`, but keeps the age of the last one. Without any, that age is 0.
+    /// A failover clears the run ID until the next `INFO`, but keeps the age of the last one.
+    /// Without any, that age is 0.
     fn has_answered(&self) -> bool {
         let age_ms = self.text("info-refresh").and_then(|age| age.parse().ok());
-        self.text("runid") != Some("") || age_ms.is_some_and(|age| (1..=MAX_INFO_AGE_MS).contains(&age))
+        self.text("runid") != Some("")
+            || age_ms.is_some_and(|age| (1..=MAX_INFO_AGE_MS).contains(&age))
     }
 
     fn address(&self) -> Option<Address> {
-        let priority = self.text("slave-priority").and_then(|priority| priority.parse().ok());
-        let is_up = self.text("flags").is_some_and(|flags| !flags.contains("_down"));
-        Some(Address { host: self.text("ip")?.to_owned(), port: self.text("port")?.to_owned(), priority, is_up })
+        let priority = self
+            .text("slave-priority")
+            .and_then(|priority| priority.parse().ok());
+        let is_up = self
+            .text("flags")
+            .is_some_and(|flags| !flags.contains("_down"));
+        Some(Address {
+            host: self.text("ip")?.to_owned(),
+            port: self.text("port")?.to_owned(),
+            priority,
+            is_up,
+        })
     }
 }
 

@@ -8,7 +8,8 @@ use super::probe;
 use crate::engine::answer::{self, one_line};
 use crate::model::{Known, Pod, ProbeOutput};
 
-/// The state of one server. Role and replication are always present; every other value may be unknown.
+/// The state of one server. Role and replication are always present; every other value may be
+/// unknown.
 #[derive(Clone, Debug)]
 pub(super) struct Server {
     /// The product and its version.
@@ -25,13 +26,15 @@ pub(super) struct Server {
     pub(super) upstream: Option<Upstream>,
     /// Its replication ID: offsets can be compared only with the same one.
     pub(super) replication_id: String,
-    /// `master_replid2` and `second_repl_offset`: its replication ID before the last promotion, and where that history ends.
+    /// `master_replid2` and `second_repl_offset`: its replication ID before the last promotion, and
+    /// where that history ends.
     pub(super) previous_history: Option<(String, u64)>,
     /// Its replication offset, in bytes.
     pub(super) offset: u64,
     /// `master_failover_state`; `None` if the server does not report it.
     pub(super) failover: Option<String>,
-    /// Its `replica-priority`: sentinels prefer the lowest one, 0 means never. Reported by replicas only.
+    /// Its `replica-priority`: sentinels prefer the lowest one, 0 means never. Reported by replicas
+    /// only.
     pub(super) priority: Option<u32>,
     /// Its configuration file, if it has one. It can save its role there.
     pub(super) file: Option<String>,
@@ -127,57 +130,96 @@ impl Server {
 
     fn of(parts: &BTreeMap<&str, &str>) -> Result<Self, String> {
         let info = |name: &str| Info::read(parts.get(name).copied().unwrap_or_default());
-        let (server, replication, persistence) = (info("server"), info("replication"), info("persistence"));
+        let (server, replication, persistence) =
+            (info("server"), info("replication"), info("persistence"));
         let memory = info("memory");
-        let mode = server.text("redis_mode").or_else(|| server.text("server_mode"));
+        let mode = server
+            .text("redis_mode")
+            .or_else(|| server.text("server_mode"));
         let in_cluster = match mode {
             Some("standalone") => false,
             Some("cluster") => true,
             Some("sentinel") => return Err("it is a sentinel".to_owned()),
             Some(other) => return Err(format!("mode {}", one_line(other))),
-            None => return Err(error_reply(parts, "server").unwrap_or_else(|| "no mode".to_owned())),
+            None => {
+                return Err(error_reply(parts, "server").unwrap_or_else(|| "no mode".to_owned()));
+            }
         };
         let upstream = match replication.text("role") {
             Some("master") => None,
-            Some("slave" | "replica") => Some(Upstream::of(&replication).ok_or("no link to a master")?),
+            Some("slave" | "replica") => {
+                Some(Upstream::of(&replication).ok_or("no link to a master")?)
+            }
             Some(other) => return Err(format!("role {}", one_line(other))),
-            None => return Err(error_reply(parts, "replication").unwrap_or_else(|| "no role".to_owned())),
+            None => {
+                return Err(
+                    error_reply(parts, "replication").unwrap_or_else(|| "no role".to_owned())
+                );
+            }
         };
         // A replica's own offset is the one it received; before its first sync it has none.
-        let offset = replication.number("slave_repl_offset").filter(|_| upstream.is_some());
-        let cluster = |name: &str| if in_cluster { section(parts, name) } else { Known::unknown("not in a cluster") };
+        let offset = replication
+            .number("slave_repl_offset")
+            .filter(|_| upstream.is_some());
+        let cluster = |name: &str| {
+            if in_cluster {
+                section(parts, name)
+            } else {
+                Known::unknown("not in a cluster")
+            }
+        };
         Ok(Self {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
             port: server.text("tcp_port").map(str::to_owned),
             announced_host: setting(parts, "announced", |value| Some(value.to_owned())),
             run_id: server.text("run_id").map(str::to_owned),
-            replication_id: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
+            replication_id: replication
+                .text("master_replid")
+                .ok_or("no master_replid")?
+                .to_owned(),
             previous_history: replication
                 .text("master_replid2")
                 .map(str::to_owned)
                 .zip(replication.number("second_repl_offset")),
-            offset: offset.or_else(|| replication.number("master_repl_offset")).ok_or("no master_repl_offset")?,
+            offset: offset
+                .or_else(|| replication.number("master_repl_offset"))
+                .ok_or("no master_repl_offset")?,
             failover: replication.text("master_failover_state").map(str::to_owned),
             priority: replication.number("slave_priority"),
-            file: server.text("config_file").filter(|file| !file.is_empty()).map(str::to_owned),
-            followers: replication.numbered_fields("slave").filter_map(ConnectedReplica::of).collect(),
+            file: server
+                .text("config_file")
+                .filter(|file| !file.is_empty())
+                .map(str::to_owned),
+            followers: replication
+                .numbered_fields("slave")
+                .filter_map(ConnectedReplica::of)
+                .collect(),
             good_replicas: replication.number("min_slaves_good_slaves"),
             min_replicas: setting(parts, "min-replicas", |value| value.parse().ok()),
             persists: persists(parts),
-            has_aof: setting(parts, "appendonly", |value| Some(value == "yes")) == Known::Value(true),
+            has_aof: setting(parts, "appendonly", |value| Some(value == "yes"))
+                == Known::Value(true),
             memory_limit: memory.number("maxmemory").filter(|limit| *limit > 0),
-            memory_used: memory
-                .number::<u64>("used_memory")
-                .map(|used| used.saturating_sub(memory.number("mem_not_counted_for_evict").unwrap_or_default())),
+            memory_used: memory.number::<u64>("used_memory").map(|used| {
+                used.saturating_sub(
+                    memory
+                        .number("mem_not_counted_for_evict")
+                        .unwrap_or_default(),
+                )
+            }),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
             keys: number(parts, "keys"),
             is_as_started: parts.get("reconfigured") == Some(&"no"),
-            snapshot: match ["dir", "dbfilename"].map(|name| setting(parts, name, |value| Some(value.to_owned()))) {
-                [Known::Value(directory), Known::Value(name)] => Known::Value(format!("{directory}/{name}")),
+            snapshot: match ["dir", "dbfilename"]
+                .map(|name| setting(parts, name, |value| Some(value.to_owned())))
+            {
+                [Known::Value(directory), Known::Value(name)] => {
+                    Known::Value(format!("{directory}/{name}"))
+                }
                 [Known::Unknown(why), _] | [_, Known::Unknown(why)] => Known::Unknown(why),
             },
             state: parse_section(cluster("cluster"), State::of),
@@ -186,13 +228,15 @@ impl Server {
         })
     }
 
-    /// Whether this replica has more data than another one; `None` if that is unknown. A restart keeps the data in an append-only file but
-    /// not its offset, and many liveness probes restart a replica without a master: then only the keys can be counted.
+    /// Whether this replica has more data than another one; `None` if that is unknown. A restart
+    /// keeps the data in an append-only file but not its offset, and many liveness probes restart a
+    /// replica without a master: then only the keys can be counted.
     pub(super) fn is_ahead_of(&self, other: &Self) -> Option<bool> {
         if let Some(offset) = self.comparable_offset(other) {
             return Some(offset > other.offset);
         }
-        let has_restarted = [self, other].iter().any(|one| one.offset <= 1) && self.has_aof && other.has_aof;
+        let has_restarted =
+            [self, other].iter().any(|one| one.offset <= 1) && self.has_aof && other.has_aof;
         has_restarted.then_some(self.keys.value()? > other.keys.value()?)
     }
 
@@ -204,7 +248,12 @@ impl Server {
 
 impl Version {
     fn of(server: &Info<'_>) -> Option<Self> {
-        let of = |title, field| server.text(field).map(|number| Self { title, number: number.to_owned() });
+        let of = |title, field| {
+            server.text(field).map(|number| Self {
+                title,
+                number: number.to_owned(),
+            })
+        };
         of("Valkey", "valkey_version").or_else(|| of("Redis", "redis_version"))
     }
 
@@ -231,7 +280,10 @@ impl Upstream {
 impl ConnectedReplica {
     /// Parses `ip=10.0.0.7,port=6379,state=online,offset=42,lag=0`.
     fn of(line: &str) -> Option<Self> {
-        let fields: BTreeMap<&str, &str> = line.split(',').filter_map(|field| field.split_once('=')).collect();
+        let fields: BTreeMap<&str, &str> = line
+            .split(',')
+            .filter_map(|field| field.split_once('='))
+            .collect();
         let text = |name: &str| fields.get(name).map(|value| (*value).to_owned());
         Some(Self {
             host: text("ip")?,
@@ -246,15 +298,23 @@ impl ConnectedReplica {
 impl State {
     fn of(text: &str) -> Result<Self, String> {
         let info = Info::read(text);
-        let state = info.text("cluster_state").zip(info.number("cluster_slots_ok"));
+        let state = info
+            .text("cluster_state")
+            .zip(info.number("cluster_slots_ok"));
         let (state, slots_served) = state.ok_or_else(|| one_line(text))?;
-        Ok(Self { is_ok: state == "ok", slots_served })
+        Ok(Self {
+            is_ok: state == "ok",
+            slots_served,
+        })
     }
 }
 
 /// Returns a part of the answer, which may be an error message.
 fn section<'a>(parts: &BTreeMap<&str, &'a str>, name: &str) -> Known<&'a str> {
-    Known::or_unknown(parts.get(name).copied().filter(|text| !text.is_empty()), "not reported")
+    Known::or_unknown(
+        parts.get(name).copied().filter(|text| !text.is_empty()),
+        "not reported",
+    )
 }
 
 /// Parses a part, or keeps the reason why it is missing.
@@ -267,20 +327,33 @@ fn parse_section<T>(part: Known<&str>, read: impl Fn(&str) -> Result<T, String>)
 
 /// Returns the error message in place of a part.
 fn error_reply(parts: &BTreeMap<&str, &str>, name: &str) -> Option<String> {
-    parts.get(name).filter(|text| !text.is_empty()).map(|text| one_line(text))
+    parts
+        .get(name)
+        .filter(|text| !text.is_empty())
+        .map(|text| one_line(text))
 }
 
 /// Parses a part that is a number.
 fn number<T: std::str::FromStr>(parts: &BTreeMap<&str, &str>, name: &str) -> Known<T> {
-    parse_section(section(parts, name), |text| text.trim().parse().map_err(|_| one_line(text)))
+    parse_section(section(parts, name), |text| {
+        text.trim().parse().map_err(|_| one_line(text))
+    })
 }
 
 /// Parses a part with the name of a setting and, on the next line, its value.
-fn setting<T>(parts: &BTreeMap<&str, &str>, name: &str, read: impl Fn(&str) -> Option<T>) -> Known<T> {
+fn setting<T>(
+    parts: &BTreeMap<&str, &str>,
+    name: &str,
+    read: impl Fn(&str) -> Option<T>,
+) -> Known<T> {
     parse_section(section(parts, name), |text| {
         // An empty value leaves only the name of the setting; an error message contains blanks.
         let (key, value) = text.split_once('\n').unwrap_or((text, ""));
-        let value = if key.trim().contains(' ') { None } else { read(value.trim()) };
+        let value = if key.trim().contains(' ') {
+            None
+        } else {
+            read(value.trim())
+        };
         value.ok_or_else(|| one_line(text))
     })
 }
@@ -307,21 +380,32 @@ fn failed_to_write(persistence: &Info<'_>) -> Option<&'static str> {
         ("aof_last_write_status", "writing the append-only file"),
         ("aof_last_bgrewrite_status", "BGREWRITEAOF"),
     ];
-    let failed = writes.into_iter().find(|(field, _)| persistence.text(field).is_some_and(|status| status != "ok"));
+    let failed = writes
+        .into_iter()
+        .find(|(field, _)| persistence.text(field).is_some_and(|status| status != "ok"));
     failed.map(|(_, what)| what)
 }
 
 impl Server {
-    /// Describes the writes that another master lacks. A master that has restarted has a new history, so only its keys can be counted.
+    /// Describes the writes that another master lacks. A master that has restarted has a new
+    /// history, so only its keys can be counted.
     pub(super) fn unshared(&self, other: &Self) -> Option<String> {
         let fork = |promoted: &Self, old: &Self| {
-            promoted.previous_history.as_ref().filter(|(id, _)| *id == old.replication_id).map(|(_, next)| *next)
+            promoted
+                .previous_history
+                .as_ref()
+                .filter(|(id, _)| *id == old.replication_id)
+                .map(|(_, next)| *next)
         };
         match fork(self, other).or_else(|| fork(other, self)) {
-            Some(next) => {
-                Some(format!("{} of writes", crate::phrase::bytes(self.offset.saturating_add(1).saturating_sub(next))))
-            }
-            None => self.keys.value().map(|keys| format!("up to {}", crate::phrase::count(*keys, "key"))),
+            Some(next) => Some(format!(
+                "{} of writes",
+                crate::phrase::bytes(self.offset.saturating_add(1).saturating_sub(next))
+            )),
+            None => self
+                .keys
+                .value()
+                .map(|keys| format!("up to {}", crate::phrase::count(*keys, "key"))),
         }
     }
 }

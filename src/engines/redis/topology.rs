@@ -17,7 +17,8 @@ pub(super) type ProbedPod<'a> = probed::ProbedPod<'a, Server, Details>;
 pub(super) type ProbedPods<'a> = probed::ProbedPods<'a, Server, Details>;
 
 pub(super) struct Details {
-    /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a sentinel.
+    /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a
+    /// sentinel.
     pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
     /// Its master, as each of the sentinels in other pods reports it.
     outside: Option<Result<Vec<MonitoredMaster>, String>>,
@@ -31,9 +32,13 @@ pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Probe
 }
 
 impl ProbedPod<'_> {
-    /// What the sentinel of this pod reports, or else those that monitor its server from other pods.
+    /// What the sentinel of this pod reports, or else those that monitor its server from other
+    /// pods.
     pub(super) fn sentinel_views(&self) -> Option<&Result<Vec<MonitoredMaster>, String>> {
-        self.details.sentinel.as_ref().or(self.details.outside.as_ref())
+        self.details
+            .sentinel
+            .as_ref()
+            .or(self.details.outside.as_ref())
     }
 
     /// Names them in a sentence.
@@ -46,17 +51,26 @@ impl ProbedPod<'_> {
     }
 
     /// The command for the sentinel of this pod, or else the one for those in other pods.
-    pub(super) fn ask_sentinel(&self, [own, outside]: [Definition; 2], master: &str) -> Option<Process> {
+    pub(super) fn ask_sentinel(
+        &self,
+        [own, outside]: [Definition; 2],
+        master: &str,
+    ) -> Option<Process> {
         let (container, operation) = match recognise::sentinel(self.pod) {
             Some(container) => (container, own),
             None => (recognise::FINGERPRINT.container(self.pod)?, outside),
         };
-        Some(Process { pod: ObjectRef::of(&self.pod.meta), container, operation: operation.with(&[master]) })
+        Some(Process {
+            pod: ObjectRef::of(&self.pod.meta),
+            container,
+            operation: operation.with(&[master]),
+        })
     }
 
     /// Whether the server reports that it is a master.
     pub(super) fn is_master(&self) -> bool {
-        self.server().is_some_and(|server| server.upstream.is_none())
+        self.server()
+            .is_some_and(|server| server.upstream.is_none())
     }
 }
 
@@ -66,7 +80,9 @@ pub(super) fn is_cluster(probed_pods: &ProbedPods<'_>) -> bool {
 }
 
 pub(super) fn has_sentinels(probed_pods: &ProbedPods<'_>) -> bool {
-    probed_pods.iter().any(|probed| probed.sentinel_views().is_some())
+    probed_pods
+        .iter()
+        .any(|probed| probed.sentinel_views().is_some())
 }
 
 /// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
@@ -80,10 +96,19 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let topology = if is_cluster(&probed_pods) {
         cluster::topology(workload, &probed_pods)
     } else {
-        probed_pods.compare_primaries(master_and_replicas(workload, &probed_pods), Server::unshared)
+        probed_pods.compare_primaries(
+            master_and_replicas(workload, &probed_pods),
+            Server::unshared,
+        )
     };
-    let title = probed_pods.iter().find_map(|probed| Some(probed.server()?.version.title.to_owned()));
-    Topology { version: probed_pods.version(|server| &server.version.number), title, ..topology }
+    let title = probed_pods
+        .iter()
+        .find_map(|probed| Some(probed.server()?.version.title.to_owned()));
+    Topology {
+        version: probed_pods.version(|server| &server.version.number),
+        title,
+        ..topology
+    }
 }
 
 /// The only master, or the reason why there is none to compare with.
@@ -103,7 +128,10 @@ fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
             .collect::<Vec<_>>()
     };
     Topology {
-        members: probed_pods.iter().map(|probed| member(probed, probed_pods, &master)).collect(),
+        members: probed_pods
+            .iter()
+            .map(|probed| member(probed, probed_pods, &master))
+            .collect(),
         cluster: summary(upstream.as_deref(), probed_pods),
         upstream,
         parts: probed_pods.iter().flat_map(sentinels).collect(),
@@ -118,29 +146,41 @@ fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
 }
 
 fn master<'s>(probed_pods: &'s ProbedPods<'_>) -> Master<'s> {
-    let found: Vec<&Server> =
-        probed_pods.iter().filter(|probed| probed.is_master()).filter_map(ProbedPod::server).collect();
+    let found: Vec<&Server> = probed_pods
+        .iter()
+        .filter(|probed| probed.is_master())
+        .filter_map(ProbedPod::server)
+        .collect();
     match found.as_slice() {
         [one] => Ok(*one),
-        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no master answered".to_owned()),
+        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => {
+            Err("no master answered".to_owned())
+        }
         [] => Err("no master in this StatefulSet".to_owned()),
         several => Err(format!("{} masters", several.len())),
     }
 }
 
-/// Returns the master outside the StatefulSet, if no member is or might be a master. Only a link that is up proves that it
-/// exists: otherwise the configured host may be a deleted pod.
+/// Returns the master outside the StatefulSet, if no member is or might be a master. Only a link
+/// that is up proves that it exists: otherwise the configured host may be a deleted pod.
 fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
-    if probed_pods.iter().any(|probed| probed.is_master() || probed.server.is_err()) {
+    if probed_pods
+        .iter()
+        .any(|probed| probed.is_master() || probed.server.is_err())
+    {
         return None;
     }
-    let upstreams = probed_pods.iter().filter_map(|probed| probed.server()?.upstream.as_ref());
+    let upstreams = probed_pods
+        .iter()
+        .filter_map(|probed| probed.server()?.upstream.as_ref());
     let outside = |host: &str| !probed_pods.iter().any(|probed| probed.is_host(host));
     let found: BTreeSet<String> = upstreams
         .filter(|upstream| upstream.is_up && outside(&upstream.host))
         .map(|upstream| format!("{}:{}", upstream.host, upstream.port))
         .collect();
-    (found.len() == 1).then(|| found.into_iter().next()).flatten()
+    (found.len() == 1)
+        .then(|| found.into_iter().next())
+        .flatten()
 }
 
 fn member(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, master: &Master<'_>) -> Member {
@@ -148,8 +188,15 @@ fn member(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>, master: &Master<
         Ok(server) => server,
         Err(why) => return Member::unknown(probed.pod.name(), why),
     };
-    let role = if server.upstream.is_some() { Role::Replica } else { Role::Primary };
-    Member { role: Known::Value(role), ..base_member(probed, server, probed_pods, master) }
+    let role = if server.upstream.is_some() {
+        Role::Replica
+    } else {
+        Role::Primary
+    };
+    Member {
+        role: Known::Value(role),
+        ..base_member(probed, server, probed_pods, master)
+    }
 }
 
 /// Describes a server, without its role, which depends on whether it is in a cluster.
@@ -159,16 +206,26 @@ pub(super) fn base_member(
     probed_pods: &ProbedPods<'_>,
     master: &Result<&Server, String>,
 ) -> Member {
-    let sessions = server.clients.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() });
+    let sessions = server.clients.clone().map(|unclassified| Sessions {
+        unclassified,
+        ..Sessions::default()
+    });
     let mut member = Member {
         sessions,
         position: Some(server.offset.to_string()),
         is_empty: server.keys == Known::Value(0),
-        followers: Some(server.followers.iter().map(|follower| display_name(follower, probed_pods)).collect()),
+        followers: Some(
+            server
+                .followers
+                .iter()
+                .map(|follower| display_name(follower, probed_pods))
+                .collect(),
+        ),
         ..Member::unknown(probed.pod.name(), "")
     };
     if let Some(upstream) = &server.upstream {
-        let is_up = upstream.is_up && !matches!(master, Ok(master) if master.replication_id != server.replication_id);
+        let is_up = upstream.is_up
+            && !matches!(master, Ok(master) if master.replication_id != server.replication_id);
         member.replication = Some(match (upstream.is_up, upstream.is_syncing) {
             (_, true) => "syncing".to_owned(),
             (true, false) if is_up => "online".to_owned(),
@@ -185,9 +242,14 @@ pub(super) fn base_member(
 
 /// Returns the lag of a replica.
 ///
-/// The servers are probed one after another, and the offset that the master lists is up to a second old. So the replica's own
-/// offset counts if it is higher.
-fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Server, String>) -> Lag {
+/// The servers are probed one after another, and the offset that the master lists is up to a second
+/// old. So the replica's own offset counts if it is higher.
+fn lag(
+    probed: &ProbedPod<'_>,
+    server: &Server,
+    is_up: bool,
+    master: &Result<&Server, String>,
+) -> Lag {
     let master = match master {
         Ok(_) if !is_up => Err("disconnected"),
         Ok(master) => server
@@ -200,18 +262,31 @@ fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Se
         Ok(both) => both,
         Err(why) => return Lag::unknown(why),
     };
-    let row = master.followers.iter().find(|follower| probed.is_host(&follower.host));
-    let replica_offset = row.and_then(|row| row.offset).map_or(offset, |confirmed| confirmed.max(offset));
+    let row = master
+        .followers
+        .iter()
+        .find(|follower| probed.is_host(&follower.host));
+    let replica_offset = row
+        .and_then(|row| row.offset)
+        .map_or(offset, |confirmed| confirmed.max(offset));
     let bytes = master.offset.saturating_sub(replica_offset);
-    // Redis does not record the age of changes. Use the time since the last acknowledgement, in whole seconds.
-    let since_ack = row.and_then(|row| row.last_ack_seconds).map(|seconds| seconds * 1000);
+    // Redis does not record the age of changes. Use the time since the last acknowledgement, in
+    // whole seconds.
+    let since_ack = row
+        .and_then(|row| row.last_ack_seconds)
+        .map(|seconds| seconds * 1000);
     let delay_ms = if bytes == 0 { Some(0) } else { since_ack };
-    Lag::new(Known::Value(bytes), Known::or_unknown(delay_ms, "not listed by the master"))
+    Lag::new(
+        Known::Value(bytes),
+        Known::or_unknown(delay_ms, "not listed by the master"),
+    )
 }
 
 /// Returns the name of a replica: its pod, or else its address.
 fn display_name(follower: &ConnectedReplica, probed_pods: &ProbedPods<'_>) -> String {
-    let pod = probed_pods.iter().find(|probed| probed.is_host(&follower.host));
+    let pod = probed_pods
+        .iter()
+        .find(|probed| probed.is_host(&follower.host));
     pod.map_or_else(
         || crate::engine::answer::one_line(&format!("{}:{}", follower.host, follower.port)),
         |probed| probed.name().to_owned(),
@@ -220,24 +295,53 @@ fn display_name(follower: &ConnectedReplica, probed_pods: &ProbedPods<'_>) -> St
 
 /// Describes a master outside the StatefulSet, and the sentinels.
 fn summary(upstream: Option<&str>, probed_pods: &ProbedPods<'_>) -> Option<String> {
-    let upstream = upstream.map(|upstream| format!("all replicate from {upstream} outside this StatefulSet"));
-    let parts: Vec<String> = upstream.into_iter().chain(sentinel_summary(probed_pods)).collect();
+    let upstream =
+        upstream.map(|upstream| format!("all replicate from {upstream} outside this StatefulSet"));
+    let parts: Vec<String> = upstream
+        .into_iter()
+        .chain(sentinel_summary(probed_pods))
+        .collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Describes the sentinels: "3 sentinels for mymaster, quorum 2".
 fn sentinel_summary(probed_pods: &ProbedPods<'_>) -> Option<String> {
-    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.details.sentinel.as_ref()).collect();
-    let monitored: Vec<&MonitoredMaster> =
-        sentinels.iter().filter_map(|sentinel| sentinel.as_ref().ok()).flatten().collect();
+    let sentinels: Vec<_> = probed_pods
+        .iter()
+        .filter_map(|probed| probed.details.sentinel.as_ref())
+        .collect();
+    let monitored: Vec<&MonitoredMaster> = sentinels
+        .iter()
+        .filter_map(|sentinel| sentinel.as_ref().ok())
+        .flatten()
+        .collect();
     if sentinels.is_empty() {
-        let outside = probed_pods.iter().find_map(|probed| probed.details.outside.as_ref()?.as_ref().ok())?;
+        let outside = probed_pods
+            .iter()
+            .find_map(|probed| probed.details.outside.as_ref()?.as_ref().ok())?;
         let MonitoredMaster { name, quorum, .. } = outside.first()?;
-        return Some(format!("{} in other pods for {name}, quorum {quorum}", count(outside.len(), "sentinel")));
+        return Some(format!(
+            "{} in other pods for {name}, quorum {quorum}",
+            count(outside.len(), "sentinel")
+        ));
     }
-    let names: BTreeSet<&str> = monitored.iter().map(|monitored| monitored.name.as_str()).collect();
+    let names: BTreeSet<&str> = monitored
+        .iter()
+        .map(|monitored| monitored.name.as_str())
+        .collect();
     let quorums: BTreeSet<u32> = monitored.iter().map(|monitored| monitored.quorum).collect();
-    let quorum = if let [quorum] = Vec::from_iter(quorums)[..] { format!(", quorum {quorum}") } else { String::new() };
-    let masters = if names.is_empty() { "no master".to_owned() } else { few(&Vec::from_iter(names)) };
-    Some(format!("{} for {masters}{quorum}", count(sentinels.len(), "sentinel")))
+    let quorum = if let [quorum] = Vec::from_iter(quorums)[..] {
+        format!(", quorum {quorum}")
+    } else {
+        String::new()
+    };
+    let masters = if names.is_empty() {
+        "no master".to_owned()
+    } else {
+        few(&Vec::from_iter(names))
+    };
+    Some(format!(
+        "{} for {masters}{quorum}",
+        count(sentinels.len(), "sentinel")
+    ))
 }

@@ -1,6 +1,8 @@
-//! RethinkDB: the shards of every table have replicas on several servers; one of them is the primary.
+//! RethinkDB: the shards of every table have replicas on several servers; one of them is the
+//! primary.
 //!
-//! One probe per pod: a single query for four system tables (`probe.sh`). The recordings in `tests/data/rethinkdb` are from RethinkDB 2.4.4.
+//! One probe per pod: a single query for four system tables (`probe.sh`). The recordings in
+//! `tests/data/rethinkdb` are from RethinkDB 2.4.4.
 
 mod removal;
 #[cfg(test)]
@@ -21,14 +23,18 @@ use crate::engine::script::single_probe;
 use crate::engine::sections::Sections;
 use crate::engine::unserved::data_without_writes;
 use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
-use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
+use crate::model::{
+    Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload,
+};
 use crate::phrase::{count, few};
 
 /// How a workload is recognised as RethinkDB.
 const FINGERPRINT: Fingerprint = Fingerprint {
     labels: &[("app.kubernetes.io/name", Some("rethinkdb"))],
     images: &["rethinkdb"],
-    sidecars: &["exporter", "metrics", "operator", "backup", "proxy", "probe", "init"],
+    sidecars: &[
+        "exporter", "metrics", "operator", "backup", "proxy", "probe", "init",
+    ],
     ports: &[[28015, 29015]],
     variables: &["RETHINKDB_PASSWORD"],
 };
@@ -100,7 +106,10 @@ impl ShardConfig {
     }
 
     fn is_on(&self, server: &str) -> bool {
-        self.replicas.iter().chain(&self.nonvoting_replicas).any(|name| name == server)
+        self.replicas
+            .iter()
+            .chain(&self.nonvoting_replicas)
+            .any(|name| name == server)
     }
 }
 
@@ -130,7 +139,11 @@ impl Status {
 
     /// Whether every replica is ready.
     fn is_ready(&self) -> bool {
-        self.shards.is_some() && self.shards().flat_map(|shard| &shard.replicas).all(|replica| replica.state == "ready")
+        self.shards.is_some()
+            && self
+                .shards()
+                .flat_map(|shard| &shard.replicas)
+                .all(|replica| replica.state == "ready")
     }
 }
 
@@ -174,28 +187,57 @@ struct Stats {
 impl Tables {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let mut answer: Value = Sections::read(outputs, pod, ID)?.json("answer")?;
-        let first = answer.get_mut("r").and_then(|all| all.get_mut(0)).map(Value::take).unwrap_or_default();
+        let first = answer
+            .get_mut("r")
+            .and_then(|all| all.get_mut(0))
+            .map(Value::take)
+            .unwrap_or_default();
         // Type 1 is SUCCESS_ATOM; every other type here is an error with a message.
         if answer.get("t") != Some(&Value::from(1)) {
-            return Err(one_line(first.as_str().unwrap_or("unexpected output: neither tables nor an error")));
+            return Err(one_line(
+                first
+                    .as_str()
+                    .unwrap_or("unexpected output: neither tables nor an error"),
+            ));
         }
-        serde_json::from_value(first).map_err(|error| one_line(&format!("unexpected output: {error}")))
+        serde_json::from_value(first)
+            .map_err(|error| one_line(&format!("unexpected output: {error}")))
     }
 
-    /// Finds the server of a pod: by its name, which is usually the pod's, otherwise by its host name.
+    /// Finds the server of a pod: by its name, which is usually the pod's, otherwise by its host
+    /// name.
     fn server(&self, pod: &str) -> Option<&ListedServer> {
         let named = self.servers.iter().find(|server| server.name == pod);
-        named.or_else(|| self.servers.iter().find(|server| server.network.hostname == pod))
+        named.or_else(|| {
+            self.servers
+                .iter()
+                .find(|server| server.network.hostname == pod)
+        })
     }
 
     /// Tables with a configured or actual replica on a server.
     fn tables_on(&self, server: &str) -> Vec<String> {
         let is_configured = |table: &&Config| table.shards.iter().any(|shard| shard.is_on(server));
-        let has_replica =
-            |table: &&Status| table.shards().flat_map(|shard| &shard.replicas).any(|replica| replica.server == server);
-        let configured = self.config.iter().filter(is_configured).map(|one| (&one.db, &one.name));
-        let actual = self.status.iter().filter(has_replica).map(|one| (&one.db, &one.name));
-        let mut names: Vec<String> = configured.chain(actual).map(|(db, name)| label(db, name)).collect();
+        let has_replica = |table: &&Status| {
+            table
+                .shards()
+                .flat_map(|shard| &shard.replicas)
+                .any(|replica| replica.server == server)
+        };
+        let configured = self
+            .config
+            .iter()
+            .filter(is_configured)
+            .map(|one| (&one.db, &one.name));
+        let actual = self
+            .status
+            .iter()
+            .filter(has_replica)
+            .map(|one| (&one.db, &one.name));
+        let mut names: Vec<String> = configured
+            .chain(actual)
+            .map(|(db, name)| label(db, name))
+            .collect();
         names.sort_unstable();
         names.dedup();
         names
@@ -203,30 +245,58 @@ impl Tables {
 
     /// Client connections of the queried server, without the one of the probe.
     fn clients(&self, server: &str) -> Known<u32> {
-        let own = self.stats.iter().find(|row| row.server.as_deref() == Some(server));
-        let number = own.and_then(|row| row.query_engine.get("client_connections")?.as_u64()?.checked_sub(1));
-        Known::or_unknown(number.and_then(|number| u32::try_from(number).ok()), "not counted")
+        let own = self
+            .stats
+            .iter()
+            .find(|row| row.server.as_deref() == Some(server));
+        let number = own.and_then(|row| {
+            row.query_engine
+                .get("client_connections")?
+                .as_u64()?
+                .checked_sub(1)
+        });
+        Known::or_unknown(
+            number.and_then(|number| u32::try_from(number).ok()),
+            "not counted",
+        )
     }
 
-    /// The shards with a replica on a server: each needs a ready replica, and a quorum of those that vote. Other servers notice an
-    /// unresponsive one only after a while, so replicas on servers without a response do not count.
+    /// The shards with a replica on a server: each needs a ready replica, and a quorum of those
+    /// that vote. Other servers notice an unresponsive one only after a while, so replicas on
+    /// servers without a response do not count.
     fn parts(&self, server: &str, probed_pods: &ProbedPods<'_, Self>) -> Vec<Part> {
         let copy = |replica: &Replica| {
-            let pod = probed_pods
-                .iter()
-                .find(|probed| self.server(probed.name()).is_some_and(|one| one.name == replica.server));
-            let is_ready = replica.state == "ready" && pod.is_none_or(|probed| probed.server.is_ok());
+            let pod = probed_pods.iter().find(|probed| {
+                self.server(probed.name())
+                    .is_some_and(|one| one.name == replica.server)
+            });
+            let is_ready =
+                replica.state == "ready" && pod.is_none_or(|probed| probed.server.is_ok());
             PartCopy::new(pod.map(|probed| probed.pod.name()), is_ready)
         };
         let mut parts = Vec::new();
         for table in &self.status {
-            let config = self.config.iter().find(|one| (&one.db, &one.name) == (&table.db, &table.name));
+            let config = self
+                .config
+                .iter()
+                .find(|one| (&one.db, &one.name) == (&table.db, &table.name));
             for (at, shard) in table.shards().enumerate() {
                 let config = config.and_then(|config| config.shards.get(at));
-                let votes = |replica: &&Replica| config.is_none_or(|config| config.has_vote(&replica.server));
-                if shard.replicas.iter().any(|replica| replica.server == server) {
+                let votes = |replica: &&Replica| {
+                    config.is_none_or(|config| config.has_vote(&replica.server))
+                };
+                if shard
+                    .replicas
+                    .iter()
+                    .any(|replica| replica.server == server)
+                {
                     let voting = shard.replicas.iter().filter(votes).map(copy);
-                    parts.push(Part::data("table", table.label(), Needs::Copy, shard.replicas.iter().map(copy)));
+                    parts.push(Part::data(
+                        "table",
+                        table.label(),
+                        Needs::Copy,
+                        shard.replicas.iter().map(copy),
+                    ));
                     parts.push(Part::data("table", table.label(), Needs::Quorum, voting));
                 }
             }
@@ -236,8 +306,18 @@ impl Tables {
 
     /// Objects if there are tables whose replicas are unknown.
     fn check_available(&self) -> Option<Objection> {
-        let names: Vec<String> = self.status.iter().filter(|table| table.shards.is_none()).map(Status::label).collect();
-        let why = || Known::Value(format!("{} not available: no replica responds", few(&names)));
+        let names: Vec<String> = self
+            .status
+            .iter()
+            .filter(|table| table.shards.is_none())
+            .map(Status::label)
+            .collect();
+        let why = || {
+            Known::Value(format!(
+                "{} not available: no replica responds",
+                few(&names)
+            ))
+        };
         (!names.is_empty()).then(|| Rule::Health.for_now(why()))
     }
 }
@@ -246,13 +326,23 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     let probed_pods = probed::parse(pods, outputs, Tables::read);
     let mut topology = peers::topology(&probed_pods, |probed| {
         let tables = probed.answer()?;
-        let server = tables.server(probed.name()).ok_or("its server name is unknown")?;
+        let server = tables
+            .server(probed.name())
+            .ok_or("its server name is unknown")?;
         let version = server.process.version.split(' ').nth(1).map(one_line);
         let shards = || tables.status.iter().flat_map(Status::shards);
-        let primaries = shards().filter(|shard| shard.primary_replicas.contains(&server.name)).count();
-        let copies = shards().flat_map(|shard| &shard.replicas).filter(|replica| replica.server == server.name).count();
+        let primaries = shards()
+            .filter(|shard| shard.primary_replicas.contains(&server.name))
+            .count();
+        let copies = shards()
+            .flat_map(|shard| &shard.replicas)
+            .filter(|replica| replica.server == server.name)
+            .count();
         Ok(Peer {
-            share: Some(format!("{}, {primaries} as primary", count(copies, "shard"))),
+            share: Some(format!(
+                "{}, {primaries} as primary",
+                count(copies, "shard")
+            )),
             connections: tables.clients(&server.name),
             version: Known::or_unknown(version, "no version reported"),
             parts: tables.parts(&server.name, &probed_pods),
@@ -261,7 +351,11 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         })
     });
     topology.cluster = probed_pods.servers().next().map(|reported| {
-        format!("{}, {}", count(reported.servers.len(), "server"), count(reported.status.len(), "table"))
+        format!(
+            "{}, {}",
+            count(reported.servers.len(), "server"),
+            count(reported.status.len(), "table")
+        )
     });
     let tables = probed_pods.servers().flat_map(|reported| &reported.status);
     topology.findings.extend(data_without_writes(

@@ -1,7 +1,7 @@
 //! Removes a server: moves its replicas to other servers first.
 //!
-//! The plan writes the replicas of each shard to `table_config`. `reconfigure` would choose the servers itself, possibly the one that is
-//! removed.
+//! The plan writes the replicas of each shard to `table_config`. `reconfigure` would choose the
+//! servers itself, possibly the one that is removed.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,8 @@ use crate::plan::{AppliedWhen, Operation, Step, Timeout};
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 operations! {
-    /// For each shard: the ID of its table, its primary replica, and lists of its replicas and non-voting replicas.
+    /// For each shard: the ID of its table, its primary replica, and lists of its replicas and
+    /// non-voting replicas.
     SET_REPLICAS = "rethinkdb.set-replicas" () [Word, Optional(&Word), Optional(&Word), Optional(&Word)]
         => |args| change_argv(SCRIPT, &[&update_query(args.as_chunks().0)]);
 }
@@ -65,38 +66,71 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let objection = Rule::CopyKept.unknown(measured).limit(rule);
         return Removal::refused(vec![objection]);
     }
-    let check = |state, predicate: &str| WithId::new(server, state).of(pod, format!("{pod} {predicate}"));
-    let rejoined_when = vec![check(ServerState::Joined, "is in the cluster and its replicas are ready")];
+    let check =
+        |state, predicate: &str| WithId::new(server, state).of(pod, format!("{pod} {predicate}"));
+    let rejoined_when = vec![check(
+        ServerState::Joined,
+        "is in the cluster and its replicas are ready",
+    )];
     let still_empty = Some(check(ServerState::Empty, "has no replicas"));
     if hosted.is_empty() {
-        return Removal { still_empty, rejoined_when, drains_data: true, ..Removal::default() };
+        return Removal {
+            still_empty,
+            rejoined_when,
+            drains_data: true,
+            ..Removal::default()
+        };
     }
     let remaining = answers.pods.iter().filter(|pod| request.remains(pod));
-    let targets: Vec<&str> =
-        remaining.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
+    let targets: Vec<&str> = remaining
+        .filter_map(|pod| tables.server(&pod.meta.name))
+        .map(|server| server.name.as_str())
+        .collect();
     let moves = plan_moves(&tables.config, server, &targets);
     let mut objections = objections(tables, &moves, &hosted);
-    objections.extend((answers.pods.iter().filter(|pod| !request.remains(pod)).count() > 1).then(one_per_run));
-    let Some(via) = request.any_remaining_server() else { return Removal::refused(objections) };
+    objections.extend(
+        (answers
+            .pods
+            .iter()
+            .filter(|pod| !request.remains(pod))
+            .count()
+            > 1)
+        .then(one_per_run),
+    );
+    let Some(via) = request.any_remaining_server() else {
+        return Removal::refused(objections);
+    };
     let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| {
         via.command(description, set_replicas(&moves, shards))
     };
     let all = count(hosted.len(), "table");
-    let restored = check(ServerState::Restored { tables: hosted.len().to_string() }, "has its previous replicas again");
-    let restore =
-        reconfigure(format!("add the replicas of {all} on {pod} again (table_config)"), |one| one.table.shards.clone());
+    let restored = check(
+        ServerState::Restored {
+            tables: hosted.len().to_string(),
+        },
+        "has its previous replicas again",
+    );
+    let restore = reconfigure(
+        format!("add the replicas of {all} on {pod} again (table_config)"),
+        |one| one.table.shards.clone(),
+    );
     let step = Step::observed(
-        reconfigure(format!("move the replicas of {all} from {pod} to other servers (table_config)"), |one| {
-            one.after.clone()
-        }),
+        reconfigure(
+            format!("move the replicas of {all} from {pod} to other servers (table_config)"),
+            |one| one.after.clone(),
+        ),
         check(ServerState::Empty, "has no replicas"),
         observed_undo(restore, restored),
         DRAIN_TIMEOUT,
     );
-    let applied_when = AppliedWhen::Observed(check(ServerState::Unlisted, "is not in table_config"));
+    let applied_when =
+        AppliedWhen::Observed(check(ServerState::Unlisted, "is not in table_config"));
     Removal {
         objections,
-        before: vec![request.when_safe(Step { applied_when, ..step })],
+        before: vec![request.when_safe(Step {
+            applied_when,
+            ..step
+        })],
         still_empty,
         rejoined_when,
         drains_data: true,
@@ -104,10 +138,15 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
 }
 
-/// Chooses a new server for each replica: the one with the fewest replicas that has none of this shard.
+/// Chooses a new server for each replica: the one with the fewest replicas that has none of this
+/// shard.
 fn plan_moves<'a>(tables: &'a [Config], server: &str, targets: &[&str]) -> Vec<Move<'a>> {
     let mut load: BTreeMap<String, usize> = BTreeMap::new();
-    for name in tables.iter().flat_map(|table| &table.shards).flat_map(|shard| &shard.replicas) {
+    for name in tables
+        .iter()
+        .flat_map(|table| &table.shards)
+        .flat_map(|shard| &shard.replicas)
+    {
         *load.entry(name.clone()).or_default() += 1;
     }
     let mut reassign = |shard: &ShardConfig| {
@@ -118,10 +157,14 @@ fn plan_moves<'a>(tables: &'a [Config], server: &str, targets: &[&str]) -> Vec<M
         }
         after.replicas.retain(|name| name != server);
         let candidates = targets.iter().filter(|name| !after.is_on(name));
-        if let Some(next) = candidates.min_by_key(|name| (load.get(**name).copied().unwrap_or_default(), **name)) {
+        if let Some(next) =
+            candidates.min_by_key(|name| (load.get(**name).copied().unwrap_or_default(), **name))
+        {
             *load.entry((*next).to_owned()).or_default() += 1;
             after.replicas.push((*next).to_owned());
-            after.nonvoting_replicas.extend((!shard.has_vote(server)).then(|| (*next).to_owned()));
+            after
+                .nonvoting_replicas
+                .extend((!shard.has_vote(server)).then(|| (*next).to_owned()));
         }
         // The first replica is complete already, unless it is the only one.
         if after.primary_replica.as_deref() == Some(server) {
@@ -130,40 +173,74 @@ fn plan_moves<'a>(tables: &'a [Config], server: &str, targets: &[&str]) -> Vec<M
         }
         after
     };
-    let moved = tables.iter().filter(|table| table.shards.iter().any(|shard| shard.is_on(server)));
-    moved.map(|table| Move { table, after: table.shards.iter().map(&mut reassign).collect() }).collect()
+    let moved = tables
+        .iter()
+        .filter(|table| table.shards.iter().any(|shard| shard.is_on(server)));
+    moved
+        .map(|table| Move {
+            table,
+            after: table.shards.iter().map(&mut reassign).collect(),
+        })
+        .collect()
 }
 
 fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Objection> {
     let mut found = Vec::new();
-    let unready: Vec<String> =
-        tables.status.iter().filter(|table| !table.is_ready()).map(super::Status::label).collect();
+    let unready: Vec<String> = tables
+        .status
+        .iter()
+        .filter(|table| !table.is_ready())
+        .map(super::Status::label)
+        .collect();
     if !unready.is_empty() || moves.len() < hosted.len() {
         let which = if unready.is_empty() { hosted } else { &unready };
         let measured = format!("{} still backfilling or not available", few(which));
-        found.push(Rule::CopyKept.transient(measured).limit("all replicas must be ready"));
+        found.push(
+            Rule::CopyKept
+                .transient(measured)
+                .limit("all replicas must be ready"),
+        );
     }
     let tables_where = |predicate: fn(&ShardConfig, &ShardConfig) -> bool| -> Vec<String> {
-        let predicate =
-            |one: &&Move<'_>| one.table.shards.iter().zip(&one.after).any(|(before, after)| predicate(before, after));
+        let predicate = |one: &&Move<'_>| {
+            one.table
+                .shards
+                .iter()
+                .zip(&one.after)
+                .any(|(before, after)| predicate(before, after))
+        };
         moves.iter().filter(predicate).map(Move::name).collect()
     };
     let lost = tables_where(|_, after| after.voters().next().is_none());
     if !lost.is_empty() {
         let measured = format!("{} would be lost", few(&lost));
-        found
-            .push(Rule::CopyKept.permanent(measured).limit("a remaining server must be able to take over its replica"));
+        found.push(
+            Rule::CopyKept
+                .permanent(measured)
+                .limit("a remaining server must be able to take over its replica"),
+        );
     }
-    let under_replicated =
-        tables_where(|before, after| (1..before.voters().count().min(SAFE_SIZE)).contains(&after.voters().count()));
+    let under_replicated = tables_where(|before, after| {
+        (1..before.voters().count().min(SAFE_SIZE)).contains(&after.voters().count())
+    });
     if !under_replicated.is_empty() {
-        let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
-        found.push(Rule::Tolerance.permanent(measured).limit("a table must survive the loss of one more server"));
+        let measured = format!(
+            "{} would have fewer than {SAFE_SIZE} replicas",
+            few(&under_replicated)
+        );
+        found.push(
+            Rule::Tolerance
+                .permanent(measured)
+                .limit("a table must survive the loss of one more server"),
+        );
     }
     found
 }
 
-pub(super) fn set_replicas(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> Operation {
+pub(super) fn set_replicas(
+    moves: &[Move<'_>],
+    shards: fn(&Move<'_>) -> Vec<ShardConfig>,
+) -> Operation {
     let mut arguments = Vec::new();
     for one in moves {
         for shard in shards(one) {
@@ -176,12 +253,16 @@ pub(super) fn set_replicas(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<Shar
             ]);
         }
     }
-    Operation { arguments, ..SET_REPLICAS.with(&[]) }
+    Operation {
+        arguments,
+        ..SET_REPLICAS.with(&[])
+    }
 }
 
 /// Builds one query that sets the shards of all these tables.
 fn update_query(shards: &[[&str; 4]]) -> String {
-    // Term numbers of the protocol: 2 MAKE_ARRAY, 14 DB, 15 TABLE, 16 GET, 53 UPDATE; query type 1 START.
+    // Term numbers of the protocol: 2 MAKE_ARRAY, 14 DB, 15 TABLE, 16 GET, 53 UPDATE; query type 1
+    // START.
     let array = |items: Vec<Value>| json!([2, items]);
     let names = |list: &str| array(list.split_terminator(',').map(|name| json!(name)).collect());
     let shard = |[_, primary, replicas, nonvoting]: &[&str; 4]| {
@@ -193,12 +274,26 @@ fn update_query(shards: &[[&str; 4]]) -> String {
     };
     let update = |shards: &[[&str; 4]]| {
         let table = json!([15, [[14, ["rethinkdb"]], "table_config"]]);
-        json!([53, [[16, [table, shards[0][0]]], {"shards": array(shards.iter().map(shard).collect())}]])
+        json!([
+            53,
+            [[16, [table, shards[0][0]]], {"shards": array(shards.iter().map(shard).collect())}],
+        ])
     };
-    json!([1, array(shards.chunk_by(|one, next| one[0] == next[0]).map(update).collect()), {}]).to_string()
+    json!([
+        1,
+        array(
+            shards
+                .chunk_by(|one, next| one[0] == next[0])
+                .map(update)
+                .collect()
+        ),
+        {}
+    ])
+    .to_string()
 }
 
-/// The checks of a removal. They are judged by the output of the other servers; the ID is the name of the server.
+/// The checks of a removal. They are judged by the output of the other servers; the ID is the name
+/// of the server.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum ServerState {
@@ -220,18 +315,30 @@ impl Condition for WithId<ServerState> {
         let (server, probed_pods) = (self.id.as_str(), answers.parse(Tables::read));
         let tables = match probed_pods.first_answer(|one| one.meta.name != pod, ProbedPod::answer) {
             Ok(tables) => tables,
-            Err(why) => return Verdict::unknown(format!("no other server reports the tables ({why})")),
+            Err(why) => {
+                return Verdict::unknown(format!("no other server reports the tables ({why})"));
+            }
         };
         let table_count = tables.tables_on(server).len();
         let copied = || {
-            holds_if(tables.status.iter().all(super::Status::is_ready), || "replicas are still backfilling".to_owned())
+            holds_if(tables.status.iter().all(super::Status::is_ready), || {
+                "replicas are still backfilling".to_owned()
+            })
         };
         match &self.condition {
             ServerState::Unlisted => {
-                let listed = tables.config.iter().flat_map(|table| &table.shards).any(|shard| shard.is_on(server));
+                let listed = tables
+                    .config
+                    .iter()
+                    .flat_map(|table| &table.shards)
+                    .any(|shard| shard.is_on(server));
                 holds_if(!listed, || format!("table_config still lists {pod}"))
             }
-            ServerState::Empty => copied().and(none_remaining(table_count, "table", &format!("still on {pod}"))),
+            ServerState::Empty => copied().and(none_remaining(
+                table_count,
+                "table",
+                &format!("still on {pod}"),
+            )),
             ServerState::Restored { tables: expected } => {
                 let expected = expected.parse().unwrap_or(usize::MAX);
                 copied().and(holds_if(table_count >= expected, || {
@@ -240,17 +347,25 @@ impl Condition for WithId<ServerState> {
             }
             ServerState::Leads { shards } => {
                 let all = tables.status.iter().flat_map(super::Status::shards);
-                let led = all.filter(|shard| shard.primary_replicas == [server]).count();
-                copied().and(holds_if(led.to_string() == *shards, || format!("{pod} leads {}", count(led, "shard"))))
+                let led = all
+                    .filter(|shard| shard.primary_replicas == [server])
+                    .count();
+                copied().and(holds_if(led.to_string() == *shards, || {
+                    format!("{pod} leads {}", count(led, "shard"))
+                }))
             }
             ServerState::Joined => {
                 let shards = || tables.status.iter().flat_map(super::Status::shards);
-                let mut own = shards().flat_map(|shard| &shard.replicas).filter(|copy| copy.server == server);
+                let mut own = shards()
+                    .flat_map(|shard| &shard.replicas)
+                    .filter(|copy| copy.server == server);
                 let is_listed = tables.servers.iter().any(|one| one.name == server);
-                holds_if(is_listed, || format!("{pod} has not joined the cluster yet"))
-                    .and(holds_if(own.all(|copy| copy.state == "ready"), || {
-                        format!("replicas on {pod} are still backfilling")
-                    }))
+                holds_if(is_listed, || {
+                    format!("{pod} has not joined the cluster yet")
+                })
+                .and(holds_if(own.all(|copy| copy.state == "ready"), || {
+                    format!("replicas on {pod} are still backfilling")
+                }))
             }
         }
     }

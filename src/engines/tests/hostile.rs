@@ -1,6 +1,8 @@
-//! Damaged or malicious output of a server: it must not cause a panic, control the terminal, or turn unknown values into known ones.
+//! Damaged or malicious output of a server: it must not cause a panic, control the terminal, or
+//! turn unknown values into known ones.
 //!
-//! `cargo test` runs the same few cases for every engine; `PROPTEST_CASES=10000 cargo test hostile` runs that many random ones.
+//! `cargo test` runs the same few cases for every engine; `PROPTEST_CASES=10000 cargo test hostile`
+//! runs that many random ones.
 
 use std::sync::LazyLock;
 
@@ -12,12 +14,16 @@ use super::scenes::{Scene, scenes};
 use super::*;
 use crate::analyze::facts::{Row, Safe};
 use crate::analyze::report::Report;
-use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
+use crate::analyze::tests::build::{
+    TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now,
+};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::engine::AcceptedLoss;
 use crate::model::{Allow, Overrides, Snapshot};
 use crate::plan::{Plan, RunId};
-use crate::planner::{Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down};
+use crate::planner::{
+    Promote, Refusal, ScaleDown, Situation, candidates, judge, promote, scale_down,
+};
 use crate::view::list::{Line, Namespaces};
 use crate::view::{self, Layout, Screen, Width, json, text};
 
@@ -82,8 +88,12 @@ fn split_point(text: &str, at: Index) -> usize {
 /// Returns the positions of the words in a text.
 pub(super) fn words(text: &str) -> Vec<std::ops::Range<usize>> {
     let start = |word: &str| word.as_ptr() as usize - text.as_ptr() as usize;
-    let words = text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(|word| start(word)..start(word) + word.len()).collect()
+    let words = text
+        .split(|letter: char| !letter.is_alphanumeric())
+        .filter(|word| !word.is_empty());
+    words
+        .map(|word| start(word)..start(word) + word.len())
+        .collect()
 }
 
 impl Corruption {
@@ -110,7 +120,9 @@ impl Corruption {
                     text.replace_range(words[at.index(words.len())].clone(), word);
                 }
             }
-            Self::Interleave(other, at) => text.insert_str(split_point(text, *at), other.get::<String>(others)),
+            Self::Interleave(other, at) => {
+                text.insert_str(split_point(text, *at), other.get::<String>(others))
+            }
         }
     }
 }
@@ -146,7 +158,13 @@ fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
     workload.replicas = u32::try_from(scene.pods.len()).expect("few");
     let uid = workload.meta.uid.clone();
     let mut snapshot = cluster.snapshot;
-    (snapshot.pods, snapshot.claims, snapshot.volumes, snapshot.nodes, snapshot.endpoints) = Default::default();
+    (
+        snapshot.pods,
+        snapshot.claims,
+        snapshot.volumes,
+        snapshot.nodes,
+        snapshot.endpoints,
+    ) = Default::default();
     for (at, own) in scene.pods.iter().enumerate() {
         let (name, node) = (&own.meta.name, format!("node-{at}"));
         let mut pod = mk_pod(set, ordinal + u32::try_from(at).expect("few"), &node);
@@ -154,8 +172,14 @@ fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
         pod.ip.clone_from(&own.ip);
         pod.meta.labels.extend(labels(&[("app", "db")]));
         snapshot.pods.push(pod);
-        snapshot.claims.push(mk_claim(&format!("data-{name}"), &format!("pv-{at}")));
-        snapshot.volumes.push(mk_volume(&format!("pv-{at}"), &format!("data-{name}"), &node));
+        snapshot
+            .claims
+            .push(mk_claim(&format!("data-{name}"), &format!("pv-{at}")));
+        snapshot.volumes.push(mk_volume(
+            &format!("pv-{at}"),
+            &format!("data-{name}"),
+            &node,
+        ));
         snapshot.nodes.push(mk_node(&node, "a"));
         snapshot.endpoints.push(mk_endpoint("db", name));
     }
@@ -163,13 +187,23 @@ fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
     snapshot.probes = outputs.to_vec();
     for output in &mut snapshot.probes {
         output.namespace = "shop".into();
-        output.pod_uid = snapshot.pods.iter().find(|pod| pod.name() == output.pod).expect("its pod").meta.uid.clone();
+        output.pod_uid = snapshot
+            .pods
+            .iter()
+            .find(|pod| pod.name() == output.pod)
+            .expect("its pod")
+            .meta
+            .uid
+            .clone();
     }
     snapshot
 }
 
 fn criteria(scene: &Scene) -> Criteria {
-    Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some(scene.engine.name.to_owned()) }
+    Criteria {
+        max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
+        engine: Some(scene.engine.name.to_owned()),
+    }
 }
 
 /// Renders everything that can be shown of a StatefulSet: its status, and plans for all operations.
@@ -178,11 +212,22 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
     let criteria = criteria(scene);
     let reports = analyze(&snapshot, &criteria);
     let screens = [
-        Screen { height: Some(24), width: Some(80), colour: false, unicode: true },
-        Screen { colour: false, ..Screen::PLAIN },
+        Screen {
+            height: Some(24),
+            width: Some(80),
+            colour: false,
+            unicode: true,
+        },
+        Screen {
+            colour: false,
+            ..Screen::PLAIN
+        },
     ];
     let [narrow, unlimited] = screens;
-    let wide = Layout { width: Width::Wide, no_headers: false };
+    let wide = Layout {
+        width: Width::Wide,
+        no_headers: false,
+    };
     let line = Line::of(&reports[0]);
     let mut rendered = vec![
         view::status::render(&reports, Layout::default(), &narrow),
@@ -191,14 +236,21 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         json::json(&reports, now()).expect("JSON"),
         json::yaml(&reports, now()).expect("YAML"),
     ];
-    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria)
-        .expect("the StatefulSet");
+    let situation = Situation::new(
+        &snapshot,
+        &snapshot.workloads[0].meta.uid,
+        Some("postgres"),
+        &criteria,
+    )
+    .expect("the StatefulSet");
     for plan in plan_all(&situation, scene) {
         match plan {
             Ok(plan) => {
                 rendered.push(view::plan::plan(&plan, view::plan::Detail::Checks, &narrow));
                 rendered.push(json::document(&plan).expect("JSON"));
-                let checks = plan.steps().flat_map(|step| step.requires.iter().chain(&step.ensures));
+                let checks = plan
+                    .steps()
+                    .flat_map(|step| step.requires.iter().chain(&step.ensures));
                 for check in checks {
                     let _ = judge(std::slice::from_ref(check), &plan, &snapshot);
                 }
@@ -212,8 +264,16 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
 /// The plans that are not refused.
 pub(super) fn plans(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<Plan> {
     let (snapshot, criteria) = (build_snapshot(scene, outputs), criteria(scene));
-    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria);
-    plan_all(&situation.expect("the StatefulSet"), scene).into_iter().flatten().collect()
+    let situation = Situation::new(
+        &snapshot,
+        &snapshot.workloads[0].meta.uid,
+        Some("postgres"),
+        &criteria,
+    );
+    plan_all(&situation.expect("the StatefulSet"), scene)
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Makes all plans, with all overrides.
@@ -232,7 +292,11 @@ fn plan_all(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusa
     let mut plans = vec![scale_down(situation, &fewer, id(), now())];
     let member = scene.pods.last().expect("a pod").name();
     for failover in [None, Some(AcceptedLoss::Any)] {
-        let request = Promote { overrides: overrides.clone(), failover, ..Promote::default() };
+        let request = Promote {
+            overrides: overrides.clone(),
+            failover,
+            ..Promote::default()
+        };
         plans.push(promote(situation, &member, &request, id(), now()));
         plans.extend(candidates(situation, &request).err().map(Err));
     }
@@ -256,7 +320,13 @@ fn inflate(text: &str, bytes: usize) -> String {
     });
     let (one, between) = object.unwrap_or_else(|| {
         let start = text[..text.len() / 2].rfind('\n').map_or(0, |at| at + 1);
-        (start..text[start..].find('\n').map_or(text.len(), |end| start + end + 1), "")
+        (
+            start
+                ..text[start..]
+                    .find('\n')
+                    .map_or(text.len(), |end| start + end + 1),
+            "",
+        )
     });
     let variant = |number: usize| text[one.clone()].replace('1', &number.to_string()) + between;
     let times = bytes / one.len().max(1);
@@ -277,7 +347,11 @@ fn enormous_output_gives_short_messages() {
         }
         let (max_bytes, engine) = (4 * enormous * outputs.len(), scene.engine.name);
         for rendered in render_all(scene, &outputs) {
-            assert!(rendered.len() < max_bytes, "{engine}: {} bytes", rendered.len());
+            assert!(
+                rendered.len() < max_bytes,
+                "{engine}: {} bytes",
+                rendered.len()
+            );
         }
     }
 }
@@ -286,7 +360,8 @@ fn is_harmless(rendered: &str) -> bool {
     rendered.lines().all(|line| text::clean(line) == line)
 }
 
-/// The values that are known from the damaged output but not from the complete one, and pods that became safe to stop.
+/// The values that are known from the damaged output but not from the complete one, and pods that
+/// became safe to stop.
 fn fabricated_values(intact: &Report, corrupted: &Report) -> Vec<String> {
     let wrong = |(intact, corrupted): (&Row, &Row)| {
         let mut wrong = Vec::new();
@@ -299,13 +374,27 @@ fn fabricated_values(intact: &Report, corrupted: &Report) -> Vec<String> {
         if corrupted.safe == Safe::Yes && intact.safe != Safe::Yes {
             wrong.push("safe to stop".to_owned());
         }
-        wrong.into_iter().map(|what| format!("{}: {what}", corrupted.pod)).collect::<Vec<_>>()
+        wrong
+            .into_iter()
+            .map(|what| format!("{}: {what}", corrupted.pod))
+            .collect::<Vec<_>>()
     };
-    intact.rows.iter().zip(&corrupted.rows).flat_map(wrong).collect()
+    intact
+        .rows
+        .iter()
+        .zip(&corrupted.rows)
+        .flat_map(wrong)
+        .collect()
 }
 
-fn other<T: PartialEq + std::fmt::Debug>(what: &str, intact: &Known<T>, corrupted: &Known<T>) -> Option<String> {
-    let value = corrupted.value().filter(|value| intact.value() != Some(*value))?;
+fn other<T: PartialEq + std::fmt::Debug>(
+    what: &str,
+    intact: &Known<T>,
+    corrupted: &Known<T>,
+) -> Option<String> {
+    let value = corrupted
+        .value()
+        .filter(|value| intact.value() != Some(*value))?;
     Some(format!("{what} {value:?}, not {intact:?}"))
 }
 
@@ -315,7 +404,8 @@ fn report(scene: &Scene, outputs: &[ProbeOutput]) -> Report {
 
 pub(super) static SCENES: LazyLock<Vec<Scene>> = LazyLock::new(scenes);
 
-/// Runs cases on every engine, `default_cases` each unless `PROPTEST_CASES` is set, and reports the first failure of each engine.
+/// Runs cases on every engine, `default_cases` each unless `PROPTEST_CASES` is set, and reports the
+/// first failure of each engine.
 fn for_every_engine<C: Strategy>(
     default_cases: u32,
     cases: &C,
@@ -324,11 +414,21 @@ fn for_every_engine<C: Strategy>(
     let config = if is_extended_run() {
         ProptestConfig::default()
     } else {
-        ProptestConfig { cases: default_cases, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() }
+        ProptestConfig {
+            cases: default_cases,
+            rng_seed: RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        }
     };
-    let config = ProptestConfig { failure_persistence: None, max_shrink_iters: 200, ..config };
+    let config = ProptestConfig {
+        failure_persistence: None,
+        max_shrink_iters: 200,
+        ..config
+    };
     let failed = SCENES.iter().filter_map(|scene| {
-        let error = TestRunner::new(config.clone()).run(cases, |case| holds(scene, case)).err()?;
+        let error = TestRunner::new(config.clone())
+            .run(cases, |case| holds(scene, case))
+            .err()?;
         Some(format!("{}: {error}", scene.engine.name))
     });
     let failed: Vec<String> = failed.collect();
@@ -337,38 +437,62 @@ fn for_every_engine<C: Strategy>(
 
 #[test]
 fn no_output_controls_the_terminal() {
-    for_every_engine(8, &proptest::collection::vec((any::<Index>(), corruption()), 1..6), |scene, corruptions| {
-        let mut outputs = scene.outputs.clone();
-        for (output, corruption) in &corruptions {
-            outputs = modify_output(&outputs, *output, |text, others| corruption.apply(text, others)).1;
-        }
-        for rendered in render_all(scene, &outputs) {
-            prop_assert!(is_harmless(&rendered), "{rendered:?}");
-        }
-        Ok(())
-    });
+    for_every_engine(
+        8,
+        &proptest::collection::vec((any::<Index>(), corruption()), 1..6),
+        |scene, corruptions| {
+            let mut outputs = scene.outputs.clone();
+            for (output, corruption) in &corruptions {
+                outputs = modify_output(&outputs, *output, |text, others| {
+                    corruption.apply(text, others)
+                })
+                .1;
+            }
+            for rendered in render_all(scene, &outputs) {
+                prop_assert!(is_harmless(&rendered), "{rendered:?}");
+            }
+            Ok(())
+        },
+    );
 }
 
 #[test]
 fn truncated_output_makes_nothing_known() {
     for_every_engine(24, &any::<(Index, Index)>(), |scene, (output, at)| {
-        let (pod, outputs) = modify_output(&scene.outputs, output, |text, _| text.truncate(split_point(text, at)));
-        let fabricated_values = fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
-        prop_assert!(fabricated_values.is_empty(), "{pod} cut off: {fabricated_values:?}");
+        let (pod, outputs) = modify_output(&scene.outputs, output, |text, _| {
+            text.truncate(split_point(text, at))
+        });
+        let fabricated_values =
+            fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
+        prop_assert!(
+            fabricated_values.is_empty(),
+            "{pod} cut off: {fabricated_values:?}"
+        );
         Ok(())
     });
 }
 
 #[test]
 fn mixed_output_makes_nothing_known() {
-    for_every_engine(24, &any::<(Index, Index, Index, Index)>(), |scene, (output, other, first, second)| {
-        let (pod, outputs) = modify_output(&scene.outputs, output, |text, others| {
-            let other = other.get::<String>(others);
-            let (own, others) = (text.split_at(split_point(text, first)), other.split_at(split_point(other, second)));
-            *text = [own.0, others.0, own.1, others.1].concat();
-        });
-        let fabricated_values = fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
-        prop_assert!(fabricated_values.is_empty(), "{pod} and another one at once: {fabricated_values:?}");
-        Ok(())
-    });
+    for_every_engine(
+        24,
+        &any::<(Index, Index, Index, Index)>(),
+        |scene, (output, other, first, second)| {
+            let (pod, outputs) = modify_output(&scene.outputs, output, |text, others| {
+                let other = other.get::<String>(others);
+                let (own, others) = (
+                    text.split_at(split_point(text, first)),
+                    other.split_at(split_point(other, second)),
+                );
+                *text = [own.0, others.0, own.1, others.1].concat();
+            });
+            let fabricated_values =
+                fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
+            prop_assert!(
+                fabricated_values.is_empty(),
+                "{pod} and another one at once: {fabricated_values:?}"
+            );
+            Ok(())
+        },
+    );
 }

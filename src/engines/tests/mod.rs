@@ -14,18 +14,25 @@ use std::path::Path;
 
 use super::*;
 use crate::engine::{Maintenance, ProbeAnswers, Promotion, Removal, RemovalRequest, blockers};
-use crate::model::{Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict};
+use crate::model::{
+    Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict,
+};
 use crate::plan::{Check, EngineCheck};
 
 /// Reads a file with recorded output.
 pub(crate) fn recorded(path: &str) -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(path);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/data")
+        .join(path);
     std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
 
 /// Makes a pod in namespace `shop` with a name and an IP address.
 pub(crate) fn pod(name: &str) -> Pod {
-    let mut pod = Pod { ip: Some(format!("10.0.0.{}", name.len())), ..Pod::default() };
+    let mut pod = Pod {
+        ip: Some(format!("10.0.0.{}", name.len())),
+        ..Pod::default()
+    };
     pod.meta.name = name.to_owned();
     pod.meta.namespace = "shop".into();
     pod
@@ -45,59 +52,102 @@ pub(crate) fn probe_result(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
 
 /// Makes the result of a probe that succeeded.
 pub(crate) fn probe_stdout(pod: &str, id: &str, stdout: &str) -> ProbeOutput {
-    probe_result(pod, id, Answer::Ended { exit_code: 0, stdout: stdout.to_owned(), stderr: String::new() })
+    probe_result(
+        pod,
+        id,
+        Answer::Ended {
+            exit_code: 0,
+            stdout: stdout.to_owned(),
+            stderr: String::new(),
+        },
+    )
 }
 
 /// Reads the recorded results of all probes of a pod, including those that failed.
 pub(crate) fn recorded_outputs(server: &str, scene: &str, pod: &str) -> Vec<ProbeOutput> {
     let text = recorded(&format!("{server}/{scene}-{pod}.txt"));
-    let failed = text.lines().filter_map(|line| line.strip_prefix("!! ")).map(|line| {
-        let (id, rest) = line.split_once(' ').unwrap();
-        let (code, stderr) = rest.split_once(' ').unwrap();
-        let answer =
-            Answer::Ended { exit_code: code.parse().unwrap(), stdout: String::new(), stderr: stderr.to_owned() };
-        probe_result(pod, id, answer)
-    });
+    let failed = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("!! "))
+        .map(|line| {
+            let (id, rest) = line.split_once(' ').unwrap();
+            let (code, stderr) = rest.split_once(' ').unwrap();
+            let answer = Answer::Ended {
+                exit_code: code.parse().unwrap(),
+                stdout: String::new(),
+                stderr: stderr.to_owned(),
+            };
+            probe_result(pod, id, answer)
+        });
     let printed = text.split("== ").skip(1).map(|part| {
         let (id, text) = part.split_once('\n').unwrap();
         probe_stdout(pod, id, text)
     });
-    failed.collect::<Vec<_>>().into_iter().chain(printed).collect()
+    failed
+        .collect::<Vec<_>>()
+        .into_iter()
+        .chain(printed)
+        .collect()
 }
 
 /// The reasons not to take a member down: `code: why`, or `code? why` if a value is unknown.
 pub(crate) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
     let of = blockers(topology, &pod.into()).into_iter();
     let describe = of.map(|objection| {
-        format!("{}{} {}", objection.rule, if objection.is_unknown() { "?" } else { ":" }, objection.measured)
+        format!(
+            "{}{} {}",
+            objection.rule,
+            if objection.is_unknown() { "?" } else { ":" },
+            objection.measured
+        )
     });
     describe.collect()
 }
 
 pub(crate) fn findings_of(topology: &Topology) -> Vec<(Severity, Code, &str)> {
-    topology.findings.iter().map(|finding| (finding.severity, finding.code, &*finding.message().leak())).collect()
+    topology
+        .findings
+        .iter()
+        .map(|finding| (finding.severity, finding.code, &*finding.message().leak()))
+        .collect()
 }
 
 /// The members without a pod, if they are known.
 pub(crate) fn without_pod(topology: &Topology) -> Option<Vec<&str>> {
-    topology.members_without_pod.value().map(|names| names.iter().map(String::as_str).collect())
+    topology
+        .members_without_pod
+        .value()
+        .map(|names| names.iter().map(String::as_str).collect())
 }
 
 /// The roles of the members.
 pub(crate) fn roles(topology: &Topology) -> Vec<Option<Role>> {
-    topology.members.iter().map(|member| member.role.value().copied()).collect()
+    topology
+        .members
+        .iter()
+        .map(|member| member.role.value().copied())
+        .collect()
 }
 
 /// The engine's terms for the state of the members.
 pub(crate) fn shown_states(topology: &Topology) -> Vec<Option<&str>> {
-    topology.members.iter().map(|member| member.shown_as.as_deref()).collect()
+    topology
+        .members
+        .iter()
+        .map(|member| member.shown_as.as_deref())
+        .collect()
 }
 
 /// Makes an engine parse the output of its probes.
 pub(crate) fn read(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput]) -> Topology {
     let mut workload = Workload::default();
     workload.meta.name = "db".to_owned();
-    super::read(engine, &workload, &pods.iter().collect::<Vec<_>>(), &outputs.iter().collect::<Vec<_>>())
+    super::read(
+        engine,
+        &workload,
+        &pods.iter().collect::<Vec<_>>(),
+        &outputs.iter().collect::<Vec<_>>(),
+    )
 }
 
 /// Calls an engine with a member to be removed and the remaining pods.
@@ -116,7 +166,10 @@ fn with_request<T>(
     let all: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
     let container = || Some(ContainerName::from("main"));
-    let remaining = all.iter().filter(|pod| remaining.contains(&pod.meta.name.as_str())).map(|pod| (*pod, container()));
+    let remaining = all
+        .iter()
+        .filter(|pod| remaining.contains(&pod.meta.name.as_str()))
+        .map(|pod| (*pod, container()));
     let workload = Workload::default();
     let request = RemovalRequest {
         throttle: None,
@@ -125,7 +178,14 @@ fn with_request<T>(
         container: container(),
         remaining: remaining.collect(),
     };
-    call(&ProbeAnswers { pods: &all, outputs: &outputs, topology: &topology }, &request)
+    call(
+        &ProbeAnswers {
+            pods: &all,
+            outputs: &outputs,
+            topology: &topology,
+        },
+        &request,
+    )
 }
 
 /// Returns an engine's plan to remove a member.
@@ -136,7 +196,13 @@ pub(crate) fn removal(
     removed: &str,
     remaining: &[&str],
 ) -> Removal {
-    with_request(engine, pods, outputs, (removed, remaining), |answers, request| engine.removal(answers, request))
+    with_request(
+        engine,
+        pods,
+        outputs,
+        (removed, remaining),
+        |answers, request| engine.removal(answers, request),
+    )
 }
 
 /// Returns what an engine needs while a member is down for a short time.
@@ -147,14 +213,25 @@ pub(crate) fn plan_maintenance(
     removed: &str,
     remaining: &[&str],
 ) -> Maintenance {
-    with_request(engine, pods, outputs, (removed, remaining), |answers, request| {
-        (engine.restart.maintenance)(answers, request)
-    })
+    with_request(
+        engine,
+        pods,
+        outputs,
+        (removed, remaining),
+        |answers, request| (engine.restart.maintenance)(answers, request),
+    )
 }
 
 /// Makes an engine evaluate one of its checks.
-pub(crate) fn judge(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], check: &EngineCheck) -> Verdict {
-    with_request(engine, pods, outputs, ("", &[]), |answers, _| engine.judge(check, answers))
+pub(crate) fn judge(
+    engine: &Engine,
+    pods: &[Pod],
+    outputs: &[ProbeOutput],
+    check: &EngineCheck,
+) -> Verdict {
+    with_request(engine, pods, outputs, ("", &[]), |answers, _| {
+        engine.judge(check, answers)
+    })
 }
 
 /// The reason why a check does not hold; empty if it does.
@@ -167,18 +244,29 @@ pub(crate) fn why(verdict: Verdict) -> String {
 
 /// The reasons not to remove a member: `code: measured (rule)`.
 pub(crate) fn objection_texts(removal: &Removal) -> Vec<String> {
-    let describe = |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.limit);
+    let describe =
+        |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.limit);
     removal.objections.iter().map(describe).collect()
 }
 
 /// Combines recorded files to an output with sections.
 pub(crate) fn scene(folder: &str, sections: &[(&str, &str)]) -> String {
-    let part = |(word, file): &(&str, &str)| format!("# {word}\n{}", recorded(&format!("{folder}/{file}.txt")));
-    sections.iter().map(part).chain(["# end\n".to_owned()]).collect()
+    let part = |(word, file): &(&str, &str)| {
+        format!("# {word}\n{}", recorded(&format!("{folder}/{file}.txt")))
+    };
+    sections
+        .iter()
+        .map(part)
+        .chain(["# end\n".to_owned()])
+        .collect()
 }
 
 /// Replaces text in all outputs.
-pub(crate) fn replace_in_outputs(outputs: &[ProbeOutput], from: &str, to: &str) -> Vec<ProbeOutput> {
+pub(crate) fn replace_in_outputs(
+    outputs: &[ProbeOutput],
+    from: &str,
+    to: &str,
+) -> Vec<ProbeOutput> {
     let mut outputs = outputs.to_vec();
     for output in &mut outputs {
         if let Answer::Ended { stdout, .. } = &mut output.answer {
@@ -190,14 +278,31 @@ pub(crate) fn replace_in_outputs(outputs: &[ProbeOutput], from: &str, to: &str) 
 
 /// The role of each member, `?` if unknown.
 pub(crate) fn role_names(topology: &Topology) -> Vec<&'static str> {
-    topology.members.iter().map(|member| member.role.value().map_or("?", |role| role.word())).collect()
+    topology
+        .members
+        .iter()
+        .map(|member| member.role.value().map_or("?", |role| role.word()))
+        .collect()
 }
 
 /// The reasons not to remove a member if all others remain: `code: measured`.
-pub(crate) fn removal_refusals(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], removed: &str) -> Vec<String> {
-    let remaining: Vec<&str> = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != removed).collect();
+pub(crate) fn removal_refusals(
+    engine: &Engine,
+    pods: &[Pod],
+    outputs: &[ProbeOutput],
+    removed: &str,
+) -> Vec<String> {
+    let remaining: Vec<&str> = pods
+        .iter()
+        .map(|pod| pod.meta.name.as_str())
+        .filter(|name| *name != removed)
+        .collect();
     let removal = removal(engine, pods, outputs, removed, &remaining);
-    removal.objections.iter().map(|one| format!("{}: {}", one.rule.code(), one.measured)).collect()
+    removal
+        .objections
+        .iter()
+        .map(|one| format!("{}: {}", one.rule.code(), one.measured))
+        .collect()
 }
 
 #[test]
@@ -206,7 +311,11 @@ fn engine_names_are_unique_and_lower_case() {
     assert_eq!(names.len(), ENGINES.len());
     for engine in ENGINES {
         let word = |letter: char| letter.is_ascii_lowercase() || letter == '-';
-        assert!(!engine.name.is_empty() && engine.name.chars().all(word), "{}", engine.name);
+        assert!(
+            !engine.name.is_empty() && engine.name.chars().all(word),
+            "{}",
+            engine.name
+        );
         assert!(!engine.title.is_empty());
         let found = by_name(engine.name).expect("in the list");
         assert_eq!(found.name, engine.name);
@@ -215,8 +324,17 @@ fn engine_names_are_unique_and_lower_case() {
 
 #[test]
 fn generic_is_last_and_the_only_engine_that_accepts_every_workload() {
-    let matching: Vec<_> = ENGINES.iter().filter(|engine| engine.recognise(&Workload::default()).is_some()).collect();
-    assert_eq!(matching.iter().map(|engine| engine.name).collect::<Vec<_>>(), ["generic"]);
+    let matching: Vec<_> = ENGINES
+        .iter()
+        .filter(|engine| engine.recognise(&Workload::default()).is_some())
+        .collect();
+    assert_eq!(
+        matching
+            .iter()
+            .map(|engine| engine.name)
+            .collect::<Vec<_>>(),
+        ["generic"]
+    );
     assert_eq!(ENGINES.last().map(|engine| engine.name), Some("generic"));
 }
 
@@ -225,16 +343,47 @@ fn without_output_every_member_is_unknown() {
     let pods = [pod("db-0"), pod("db-1"), pod("db-10")];
     for engine in ENGINES {
         let topology = read(engine, &pods, &[]);
-        let names: Vec<_> = topology.members.iter().map(|member| member.pod.as_str()).collect();
+        let names: Vec<_> = topology
+            .members
+            .iter()
+            .map(|member| member.pod.as_str())
+            .collect();
         assert_eq!(names, ["db-0", "db-1", "db-10"], "{}", engine.name);
-        assert!(topology.version.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
+        assert!(
+            topology.version.why().is_some_and(|why| !why.is_empty()),
+            "{}",
+            engine.name
+        );
         for member in &topology.members {
-            assert!(member.role.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
-            assert!(member.sessions.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
-            assert_eq!((&member.lag, &member.receiving, &member.sync), (&None, &None, &None), "{}", engine.name);
+            assert!(
+                member.role.why().is_some_and(|why| !why.is_empty()),
+                "{}",
+                engine.name
+            );
+            assert!(
+                member.sessions.why().is_some_and(|why| !why.is_empty()),
+                "{}",
+                engine.name
+            );
+            assert_eq!(
+                (&member.lag, &member.receiving, &member.sync),
+                (&None, &None, &None),
+                "{}",
+                engine.name
+            );
         }
-        assert_eq!((&topology.sync, &topology.findings), (&None, &Vec::new()), "{}", engine.name);
-        assert_eq!((&topology.slots, without_pod(&topology)), (&Vec::new(), None), "{}", engine.name);
+        assert_eq!(
+            (&topology.sync, &topology.findings),
+            (&None, &Vec::new()),
+            "{}",
+            engine.name
+        );
+        assert_eq!(
+            (&topology.slots, without_pod(&topology)),
+            (&Vec::new(), None),
+            "{}",
+            engine.name
+        );
     }
 }
 
@@ -264,11 +413,24 @@ fn unexpected_output_never_becomes_a_value() {
     let container = ContainerName::from("main");
     for engine in ENGINES {
         for text in texts {
-            let ids = engine.probes(&Workload::default(), &pods[0], &container).into_iter().map(|probe| probe.id);
+            let ids = engine
+                .probes(&Workload::default(), &pods[0], &container)
+                .into_iter()
+                .map(|probe| probe.id);
             let outputs: Vec<_> = ids.map(|id| probe_stdout("db-0", id, text)).collect();
             let topology = read(engine, &pods, &outputs);
-            assert_eq!(topology.members[0].role.value(), None, "{}: {text:?}", engine.name);
-            assert_eq!(topology.members[0].sessions.value(), None, "{}: {text:?}", engine.name);
+            assert_eq!(
+                topology.members[0].role.value(),
+                None,
+                "{}: {text:?}",
+                engine.name
+            );
+            assert_eq!(
+                topology.members[0].sessions.value(),
+                None,
+                "{}: {text:?}",
+                engine.name
+            );
         }
     }
 }
@@ -277,12 +439,33 @@ fn unexpected_output_never_becomes_a_value() {
 fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
     let mut drained = 0;
     for scene in scenes::scenes() {
-        let names: Vec<&str> = scene.pods.iter().map(|pod| pod.meta.name.as_str()).collect();
-        let Some((removed, remaining)) = names.split_last() else { continue };
-        let removal = removal(scene.engine, &scene.pods, &scene.outputs, removed, remaining);
-        let is_empty = |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
-        let waited_for = removal.before.iter().flat_map(|step| &step.ensures).find(is_empty);
-        assert!(waited_for.is_none() || waited_for == removal.still_empty.as_ref(), "{}", scene.engine.name);
+        let names: Vec<&str> = scene
+            .pods
+            .iter()
+            .map(|pod| pod.meta.name.as_str())
+            .collect();
+        let Some((removed, remaining)) = names.split_last() else {
+            continue;
+        };
+        let removal = removal(
+            scene.engine,
+            &scene.pods,
+            &scene.outputs,
+            removed,
+            remaining,
+        );
+        let is_empty =
+            |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
+        let waited_for = removal
+            .before
+            .iter()
+            .flat_map(|step| &step.ensures)
+            .find(is_empty);
+        assert!(
+            waited_for.is_none() || waited_for == removal.still_empty.as_ref(),
+            "{}",
+            scene.engine.name
+        );
         drained += usize::from(waited_for.is_some());
     }
     assert!(drained >= 6, "only {drained} engines drain members");
@@ -292,25 +475,50 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
 fn errors_of_probes_are_passed_on() {
     let pods = [pod("db-0")];
     let container = ContainerName::from("main");
-    for engine in ENGINES.iter().filter(|engine| !engine.probes(&Workload::default(), &pods[0], &container).is_empty())
-    {
+    for engine in ENGINES.iter().filter(|engine| {
+        !engine
+            .probes(&Workload::default(), &pods[0], &container)
+            .is_empty()
+    }) {
         let probes = engine.probes(&Workload::default(), &pods[0], &container);
-        let failed = |probe: &Probe| probe_result("db-0", probe.id, Answer::Failed("no response within 5s".to_owned()));
+        let failed = |probe: &Probe| {
+            probe_result(
+                "db-0",
+                probe.id,
+                Answer::Failed("no response within 5s".to_owned()),
+            )
+        };
         let outputs: Vec<_> = probes.iter().map(failed).collect();
         let topology = read(engine, &pods, &outputs);
-        assert_eq!(topology.members[0].role, Known::unknown("no response within 5s"), "{}", engine.name);
+        assert_eq!(
+            topology.members[0].role,
+            Known::unknown("no response within 5s"),
+            "{}",
+            engine.name
+        );
     }
 }
 
 #[test]
 fn a_member_has_only_the_obstacle_of_the_probe_for_its_role() {
-    let failed =
-        |id: &str, obstacle| ProbeOutput { obstacle, ..probe_result("db-0", id, Answer::Failed("no".to_owned())) };
-    let obstacle =
-        |outputs: &[ProbeOutput]| read(&patroni::ENGINE, &[pod("db-0")], outputs).members[0].obstacle.clone();
+    let failed = |id: &str, obstacle| ProbeOutput {
+        obstacle,
+        ..probe_result("db-0", id, Answer::Failed("no".to_owned()))
+    };
+    let obstacle = |outputs: &[ProbeOutput]| {
+        read(&patroni::ENGINE, &[pod("db-0")], outputs).members[0]
+            .obstacle
+            .clone()
+    };
     let forbidden = || Some(Obstacle::Forbidden);
-    assert_eq!(obstacle(&[failed("patroni", None), failed("postgres", forbidden())]), forbidden());
-    assert_eq!(obstacle(&[failed("patroni", forbidden()), failed("postgres", None)]), None);
+    assert_eq!(
+        obstacle(&[failed("patroni", None), failed("postgres", forbidden())]),
+        forbidden()
+    );
+    assert_eq!(
+        obstacle(&[failed("patroni", forbidden()), failed("postgres", None)]),
+        None
+    );
 }
 
 #[test]
@@ -320,13 +528,19 @@ fn probes_run_in_the_given_container_and_contain_no_secret() {
         let probes = engine.probes(&Workload::default(), &pod("db-0"), &container);
         let ids: BTreeSet<_> = probes.iter().map(|probe| probe.id).collect();
         assert_eq!(ids.len(), probes.len(), "{}", engine.name);
-        let has_role_probes = !engine.role_probes.is_empty() && engine.role_probes.iter().all(|id| ids.contains(id));
+        let has_role_probes =
+            !engine.role_probes.is_empty() && engine.role_probes.iter().all(|id| ids.contains(id));
         assert!(has_role_probes || engine.is_generic(), "{}", engine.name);
         for probe in probes {
             assert_eq!(probe.container, container, "{}", engine.name);
             // A command without a shell expands no variables, so it must not contain any.
             let is_plain = probe.argv.iter().all(|word| !word.contains('$'));
-            assert!(probe.argv[..2] == ["sh", "-c"] || is_plain, "{}: {:?}", engine.name, probe.argv);
+            assert!(
+                probe.argv[..2] == ["sh", "-c"] || is_plain,
+                "{}: {:?}",
+                engine.name,
+                probe.argv
+            );
         }
     }
 }
@@ -334,31 +548,84 @@ fn probes_run_in_the_given_container_and_contain_no_secret() {
 #[test]
 fn a_named_engine_is_preferred_to_a_recognised_one() {
     let mut workload = Workload::default();
-    let image = |image: &str| ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() };
+    let image = |image: &str| ContainerSpec {
+        image: image.to_owned(),
+        ..ContainerSpec::default()
+    };
     workload.template.containers = vec![image("postgres:15")];
     let detect = |workload: &Workload, requested| recognise(workload, requested).1;
     assert_eq!(
-        (detect(&workload, None).engine.as_str(), detect(&workload, None).by.as_str()),
+        (
+            detect(&workload, None).engine.as_str(),
+            detect(&workload, None).by.as_str()
+        ),
         ("postgres", "image postgres:15")
     );
-    workload.meta.annotations.insert(ENGINE_ANNOTATION.to_owned(), "patroni".to_owned());
-    assert_eq!(detect(&workload, None).by, "annotation kubectl-stateful.io/engine");
+    workload
+        .meta
+        .annotations
+        .insert(ENGINE_ANNOTATION.to_owned(), "patroni".to_owned());
+    assert_eq!(
+        detect(&workload, None).by,
+        "annotation kubectl-stateful.io/engine"
+    );
     assert_eq!(detect(&workload, Some("generic")).by, "--engine");
 }
 
 /// The output of one pod of each engine that prints sections.
 fn complete_outputs() -> Vec<(&'static str, &'static str, String)> {
-    let of = |engine, pod, folder: &str, sections: &[(&str, &str)]| (engine, pod, scene(folder, sections));
+    let of = |engine, pod, folder: &str, sections: &[(&str, &str)]| {
+        (engine, pod, scene(folder, sections))
+    };
     let masters = ("masters", "list_all_masters-healthy");
     vec![
-        of("cockroachdb", "ledger-crdb-0", "cockroachdb/documented", &[("nodes", "node-status-all-csv-healthy")]),
-        of("clickhouse", "chi-0", "clickhouse/documented", &[("version", "system-replicas-healthy")]),
-        of("kafka", "kafka-0", "kafka/3.9.1", &[("topics", "topics-healthy")]),
-        ("mongodb", "orders-mongo-0", recorded("mongodb/8.0.23/standalone-orders-mongo-0.txt")),
-        of("nats", "nats-0", "nats/2.9.10", &[("streams", "jsz-healthy"), ("server", "varz-healthy")]),
-        of("rabbitmq", "rmq1", "rabbitmq/3.10.8", &[("node", "node"), ("status", "cluster_status-healthy")]),
-        of("rethinkdb", "s1", "rethinkdb/2.4.4", &[("answer", "healthy")]),
-        of("yugabytedb", "yb-0", "yugabytedb/documented", &[("servers", "list_all_tablet_servers-healthy"), masters]),
+        of(
+            "cockroachdb",
+            "ledger-crdb-0",
+            "cockroachdb/documented",
+            &[("nodes", "node-status-all-csv-healthy")],
+        ),
+        of(
+            "clickhouse",
+            "chi-0",
+            "clickhouse/documented",
+            &[("version", "system-replicas-healthy")],
+        ),
+        of(
+            "kafka",
+            "kafka-0",
+            "kafka/3.9.1",
+            &[("topics", "topics-healthy")],
+        ),
+        (
+            "mongodb",
+            "orders-mongo-0",
+            recorded("mongodb/8.0.23/standalone-orders-mongo-0.txt"),
+        ),
+        of(
+            "nats",
+            "nats-0",
+            "nats/2.9.10",
+            &[("streams", "jsz-healthy"), ("server", "varz-healthy")],
+        ),
+        of(
+            "rabbitmq",
+            "rmq1",
+            "rabbitmq/3.10.8",
+            &[("node", "node"), ("status", "cluster_status-healthy")],
+        ),
+        of(
+            "rethinkdb",
+            "s1",
+            "rethinkdb/2.4.4",
+            &[("answer", "healthy")],
+        ),
+        of(
+            "yugabytedb",
+            "yb-0",
+            "yugabytedb/documented",
+            &[("servers", "list_all_tablet_servers-healthy"), masters],
+        ),
     ]
 }
 
@@ -366,12 +633,31 @@ fn complete_outputs() -> Vec<(&'static str, &'static str, String)> {
 fn output_with_sections_is_used_only_if_it_is_complete() {
     for (engine, name, complete) in complete_outputs() {
         let engine = by_name(engine).expect("in the list");
-        let read = |text: &str| read(engine, &[pod(name)], &[probe_stdout(name, engine.name, text)]);
+        let read = |text: &str| {
+            read(
+                engine,
+                &[pod(name)],
+                &[probe_stdout(name, engine.name, text)],
+            )
+        };
         for end in (0..complete.len()).filter(|end| complete.is_char_boundary(*end)) {
-            assert_eq!(read(&complete[..end]).members[0].role.value(), None, "{} cut at {end}", engine.name);
-            // If only one command was cut off, its section is invalid and the others are used. Parsing that many outputs takes long.
+            assert_eq!(
+                read(&complete[..end]).members[0].role.value(),
+                None,
+                "{} cut at {end}",
+                engine.name
+            );
+            // If only one command was cut off, its section is invalid and the others are used.
+            // Parsing that many outputs takes long.
             if end % 7 == 0 {
-                assert_eq!(read(&format!("{}\n# end\n", &complete[..end])).members.len(), 1, "{}", engine.name);
+                assert_eq!(
+                    read(&format!("{}\n# end\n", &complete[..end]))
+                        .members
+                        .len(),
+                    1,
+                    "{}",
+                    engine.name
+                );
             }
         }
     }
@@ -381,7 +667,11 @@ fn output_with_sections_is_used_only_if_it_is_complete() {
 fn other_systems_are_not_recognised_by_their_ports() {
     let engine = |image: &str, ports: &[u16]| {
         let mut workload = Workload::default();
-        let container = ContainerSpec { image: image.to_owned(), ports: ports.to_vec(), ..ContainerSpec::default() };
+        let container = ContainerSpec {
+            image: image.to_owned(),
+            ports: ports.to_vec(),
+            ..ContainerSpec::default()
+        };
         workload.template.containers = vec![container];
         recognise(&workload, None).0.name
     };
@@ -391,7 +681,10 @@ fn other_systems_are_not_recognised_by_their_ports() {
         ("bitnami/scylladb:2025", &[7000, 9042], "cassandra"),
     ];
     for (image, ports, by_ports) in cases {
-        assert_eq!((engine(image, ports), engine("example/database", ports)), ("generic", by_ports));
+        assert_eq!(
+            (engine(image, ports), engine("example/database", ports)),
+            ("generic", by_ports)
+        );
     }
 }
 
@@ -424,13 +717,18 @@ fn servers_are_distinguished_from_tools_by_their_images() {
         ("hashicorp/vault-k8s:1.6", "generic"),
     ] {
         let mut workload = Workload::default();
-        workload.template.containers = vec![ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() }];
+        workload.template.containers = vec![ContainerSpec {
+            image: image.to_owned(),
+            ..ContainerSpec::default()
+        }];
         assert_eq!(recognise(&workload, None).1.engine, engine, "{image}");
     }
 }
 
 /// Applies `--allow data-loss`: in most recordings, the replicas are connected.
 pub(crate) fn allow_running(mut promotion: Promotion) -> Promotion {
-    promotion.objections.retain(|objection| objection.rule != Rule::PrimaryRunning);
+    promotion
+        .objections
+        .retain(|objection| objection.rule != Rule::PrimaryRunning);
     promotion
 }

@@ -19,10 +19,15 @@ fn valid(parameter: Parameter) -> &'static str {
 
 /// Each operation with valid arguments, and their types.
 fn examples() -> impl Iterator<Item = (Operation, Vec<Parameter>)> {
-    operations().flat_map(|all| all.definitions).map(|definition| {
-        let types = [definition.parameters, definition.repeated].concat();
-        (definition.with(&types.iter().copied().map(valid).collect::<Vec<_>>()), types)
-    })
+    operations()
+        .flat_map(|all| all.definitions)
+        .map(|definition| {
+            let types = [definition.parameters, definition.repeated].concat();
+            (
+                definition.with(&types.iter().copied().map(valid).collect::<Vec<_>>()),
+                types,
+            )
+        })
 }
 
 #[test]
@@ -43,12 +48,21 @@ fn every_operation_has_its_own_name_and_builds_a_command() {
 fn quotes_and_shell_syntax_are_refused_unless_the_argument_is_only_data() {
     for (operation, types) in examples() {
         for (at, parameter) in types.into_iter().enumerate() {
-            let is_data = matches!(parameter, Parameter::Text | Parameter::Optional(Parameter::Text));
-            for hostile in ["a'", "a\"", "a;", "$(id)", "a\\", "a&b", "`id`", "--help", "a\nb"] {
+            let is_data = matches!(
+                parameter,
+                Parameter::Text | Parameter::Optional(Parameter::Text)
+            );
+            for hostile in [
+                "a'", "a\"", "a;", "$(id)", "a\\", "a&b", "`id`", "--help", "a\nb",
+            ] {
                 let mut operation = operation.clone();
                 hostile.clone_into(&mut operation.arguments[at]);
                 let is_one_value = !hostile.starts_with('-') && !hostile.contains('\n');
-                assert_eq!(argv(&operation).is_ok(), is_data && is_one_value, "{operation}");
+                assert_eq!(
+                    argv(&operation).is_ok(),
+                    is_data && is_one_value,
+                    "{operation}"
+                );
             }
         }
     }
@@ -57,9 +71,21 @@ fn quotes_and_shell_syntax_are_refused_unless_the_argument_is_only_data() {
 #[test]
 fn unknown_operations_and_wrong_numbers_of_arguments_are_refused() {
     let build = |name: &str, arguments: &[&str]| {
-        argv(&Operation { name: name.to_owned(), arguments: arguments.iter().map(|&word| word.into()).collect() })
+        argv(&Operation {
+            name: name.to_owned(),
+            arguments: arguments.iter().map(|&word| word.into()).collect(),
+        })
     };
-    assert_eq!(build("sh", &["-c", "id"]), Err("there is no operation \"sh\"".to_owned()));
-    assert_eq!(build("redis.promote", &["a"]), Err("redis.promote does not take 1 arguments".to_owned()));
-    assert!(build("redis.change-master", &["a"]).is_err() && build("mysql.set-variables", &["a"]).is_err());
+    assert_eq!(
+        build("sh", &["-c", "id"]),
+        Err("there is no operation \"sh\"".to_owned())
+    );
+    assert_eq!(
+        build("redis.promote", &["a"]),
+        Err("redis.promote does not take 1 arguments".to_owned())
+    );
+    assert!(
+        build("redis.change-master", &["a"]).is_err()
+            && build("mysql.set-variables", &["a"]).is_err()
+    );
 }

@@ -12,20 +12,33 @@ use crate::model::{Answer, Outcome, Script};
 /// The shells of common images, if they are installed.
 fn shells() -> impl Iterator<Item = &'static [&'static str]> {
     let all: [&[&str]; 3] = [&["sh"], &["bash", "--posix"], &["busybox", "sh"]];
-    all.into_iter().filter(|shell| ["/bin", "/usr/bin"].iter().any(|path| Path::new(path).join(shell[0]).exists()))
+    all.into_iter().filter(|shell| {
+        ["/bin", "/usr/bin"]
+            .iter()
+            .any(|path| Path::new(path).join(shell[0]).exists())
+    })
 }
 
-/// Runs a command with these programs, which are shell scripts, and returns its result. All of them print a warning first.
+/// Runs a command with these programs, which are shell scripts, and returns its result. All of them
+/// print a warning first.
 #[track_caller]
 pub(in crate::engines) fn run(argv: &[String], programs: &[(&str, &str)]) -> Outcome {
-    let outcomes: Vec<Outcome> = shells().map(|shell| run_in(shell, argv, programs)).collect();
+    let outcomes: Vec<Outcome> = shells()
+        .map(|shell| run_in(shell, argv, programs))
+        .collect();
     let kind = std::mem::discriminant::<Outcome>;
-    assert!(outcomes.iter().all(|outcome| kind(outcome) == kind(&outcomes[0])), "the shells differ: {outcomes:?}");
+    assert!(
+        outcomes
+            .iter()
+            .all(|outcome| kind(outcome) == kind(&outcomes[0])),
+        "the shells differ: {outcomes:?}"
+    );
     outcomes[0].clone()
 }
 
-/// Runs a probe with these variables (`A=1 B=2`), and returns its output in one line; if it fails, its last error message. `files` are
-/// programs as in [`run`], and appear in each of the `directories`, too.
+/// Runs a probe with these variables (`A=1 B=2`), and returns its output in one line; if it fails,
+/// its last error message. `files` are programs as in [`run`], and appear in each of the
+/// `directories`, too.
 #[track_caller]
 pub(in crate::engines) fn probe_output(
     argv: &[String],
@@ -33,15 +46,22 @@ pub(in crate::engines) fn probe_output(
     directories: &[&str],
     files: &[(&str, &str)],
 ) -> String {
-    let probe = directories.iter().fold(argv[2].clone(), |script, directory| script.replace(directory, "$TEST"));
+    let probe = directories
+        .iter()
+        .fold(argv[2].clone(), |script, directory| {
+            script.replace(directory, "$TEST")
+        });
     let script = format!(
-        "probe() (\nset +eu -a\n{variables}\nset +a\n{probe}\n)\n\
-         output=$(probe \"$@\" 2>\"$TEST/errors\") || output=$(tail -n 1 \"$TEST/errors\")\nok \"$output\"\n"
+        "probe() (\nset +eu -a\n{variables}\n\
+         set +a\n{probe}\n)\noutput=$(probe \"$@\" 2>\"$TEST/errors\") || output=$(tail -n 1 \
+         \"$TEST/errors\")\nok \"$output\"\n"
     );
     let arguments: Vec<&str> = argv[4..].iter().map(String::as_str).collect();
     match run(&change_argv(&script, &arguments), files) {
         Outcome::Done(output) => output,
-        other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => panic!("{other:?}"),
+        other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => {
+            panic!("{other:?}")
+        }
     }
 }
 
@@ -49,33 +69,82 @@ fn run_in(shell: &[&str], argv: &[String], programs: &[(&str, &str)]) -> Outcome
     let directory = tempfile::tempdir().unwrap();
     for (name, script) in programs {
         let file = directory.path().join(name);
-        fs::write(&file, format!("#!/bin/sh\necho 'WARNING: an error' >&2\n{script}\n")).unwrap();
+        fs::write(
+            &file,
+            format!("#!/bin/sh\necho 'WARNING: an error' >&2\n{script}\n"),
+        )
+        .unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
     }
     let mut command = Command::new(shell[0]);
-    command.args(&shell[1..]).args(&Script::command()[1..]).env_clear();
-    command.env("PATH", format!("{}:/usr/bin:/bin", directory.path().display())).env("TEST", directory.path());
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .args(&shell[1..])
+        .args(&Script::command()[1..])
+        .env_clear();
+    command
+        .env(
+            "PATH",
+            format!("{}:/usr/bin:/bin", directory.path().display()),
+        )
+        .env("TEST", directory.path());
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     let input = Script::of(argv).unwrap().input(false);
-    process.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    process
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(input.as_bytes())
+        .unwrap();
     let output = process.wait_with_output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let exit_code = output.status.code().unwrap();
-    Outcome::of(argv, Answer::Ended { exit_code, stdout: text(&output.stdout), stderr: text(&output.stderr) })
+    Outcome::of(
+        argv,
+        Answer::Ended {
+            exit_code,
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        },
+    )
 }
 
 #[test]
 fn a_script_reports_only_its_own_result() {
-    let run = |script: &str, program: &str| run(&change_argv(script, &["it's", "two\nlines"]), &[("program", program)]);
-    assert_eq!(run("program\nok \"$2\"\n", "echo ok"), Outcome::Done("two lines".to_owned()));
+    let run = |script: &str, program: &str| {
+        run(
+            &change_argv(script, &["it's", "two\nlines"]),
+            &[("program", program)],
+        )
+    };
+    assert_eq!(
+        run("program\nok \"$2\"\n", "echo ok"),
+        Outcome::Done("two lines".to_owned())
+    );
     let unknown = |why: &str| Outcome::Unknown(format!("it ended without a result: {why}"));
-    assert_eq!(run("program\nok\n", "echo 'Error: no'; exit 1"), unknown("Error: no"));
-    assert_eq!(run("value=$(program)\nok \"$value\"\n", "exit 1"), unknown("WARNING: an error"));
-    assert_eq!(run("attempt program\nok\n", "echo 'Error: busy'; exit 1"), Outcome::Again("Error: busy".to_owned()));
+    assert_eq!(
+        run("program\nok\n", "echo 'Error: no'; exit 1"),
+        unknown("Error: no")
+    );
+    assert_eq!(
+        run("value=$(program)\nok \"$value\"\n", "exit 1"),
+        unknown("WARNING: an error")
+    );
+    assert_eq!(
+        run("attempt program\nok\n", "echo 'Error: busy'; exit 1"),
+        Outcome::Again("Error: busy".to_owned())
+    );
     let denied = "Error: permission denied";
-    assert_eq!(run("attempt program\nok\n", &format!("echo '{denied}'; exit 1")), Outcome::Failed(denied.to_owned()));
-    assert!(matches!(run("attempt missing\nok\n", ""), Outcome::Failed(why) if why.contains("not found")));
+    assert_eq!(
+        run("attempt program\nok\n", &format!("echo '{denied}'; exit 1")),
+        Outcome::Failed(denied.to_owned())
+    );
+    assert!(
+        matches!(run("attempt missing\nok\n", ""), Outcome::Failed(why) if why.contains("not found"))
+    );
 }
 
 /// `ok "$(program)"` would report success if the program fails.
@@ -83,12 +152,17 @@ fn a_script_reports_only_its_own_result() {
 fn no_script_reports_the_output_of_a_program_without_its_exit_code() {
     let mut directories = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src")];
     while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        for entry in fs::read_dir(directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+        {
             if entry.is_dir() {
                 directories.push(entry);
             } else if entry.extension().is_some_and(|end| end == "sh") {
                 let text = fs::read_to_string(&entry).unwrap();
-                let wrong = text.lines().find(|line| line.trim_start().starts_with("ok ") && line.contains("$("));
+                let wrong = text
+                    .lines()
+                    .find(|line| line.trim_start().starts_with("ok ") && line.contains("$("));
                 assert_eq!(wrong, None, "{}", entry.display());
             }
         }
@@ -104,13 +178,30 @@ fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
     for shell in shells() {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new(shell[0]);
-        command.args(&shell[1..]).args(&Script::repeating_command("|", 60, 1)[1..]).current_dir(&directory);
-        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        command
+            .args(&shell[1..])
+            .args(&Script::repeating_command("|", 60, 1)[1..])
+            .current_dir(&directory);
+        let mut process = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let mut stays_open = process.stdin.take().unwrap();
-        stays_open.write_all((Script::of(&argv).unwrap().input(false) + "1\n").as_bytes()).unwrap();
+        stays_open
+            .write_all((Script::of(&argv).unwrap().input(false) + "1\n").as_bytes())
+            .unwrap();
         let output = process.wait_with_output().unwrap();
         // BusyBox reports the signal instead of the timeout.
-        assert_eq!(String::from_utf8_lossy(&output.stdout).replace("143", "124"), "it's|3\nit's|124\n", "{shell:?}");
-        assert!(output.status.success(), "PostgreSQL as process 1 may take another exit code for a crash");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout).replace("143", "124"),
+            "it's|3\nit's|124\n",
+            "{shell:?}"
+        );
+        assert!(
+            output.status.success(),
+            "PostgreSQL as process 1 may take another exit code for a crash"
+        );
     }
 }

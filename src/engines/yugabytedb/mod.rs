@@ -1,7 +1,9 @@
-//! YugabyteDB: a StatefulSet of masters, which store the metadata, and one of tablet servers, which store the data.
+//! YugabyteDB: a StatefulSet of masters, which store the metadata, and one of tablet servers, which
+//! store the data.
 //!
-//! One probe per pod: `yb-admin` queries the leader of the masters (`probe.sh`). Never tested against a real server: the output in
-//! `tests/data/yugabytedb/documented` was written from its documentation and source code.
+//! One probe per pod: `yb-admin` queries the leader of the masters (`probe.sh`). Never tested
+//! against a real server: the output in `tests/data/yugabytedb/documented` was written from its
+//! documentation and source code.
 
 mod removal;
 #[cfg(test)]
@@ -32,7 +34,15 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         ("app", Some("yb-tserver")),
     ],
     images: &["yugabyte", "yugabytedb"],
-    sidecars: &["cleanup", "ui", "controller", "exporter", "operator", "client", "init"],
+    sidecars: &[
+        "cleanup",
+        "ui",
+        "controller",
+        "exporter",
+        "operator",
+        "client",
+        "init",
+    ],
     ports: &[[7000, 7100], [9000, 9100]],
     variables: &[],
 };
@@ -47,9 +57,9 @@ pub(super) const ENGINE: Engine = Engine {
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer: LeaderTransfer::Manual(
-        "each tablet has its own leader, and so have the masters: `yb-admin master_leader_stepdown` moves the \
-              leader of the masters, `yb-admin change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a \
-              server",
+        "each tablet has its own leader, and so have the masters: `yb-admin \
+         master_leader_stepdown` moves the leader of the masters, `yb-admin \
+         change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a server",
     ),
     resync: Resync::Never("a YugabyteDB server with an empty volume has not been tested"),
     role_probes: &[ID],
@@ -62,26 +72,39 @@ pub(super) const ENGINE: Engine = Engine {
 fn read(_: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = probed::parse(pods, outputs, Universe::read);
     let mut topology = peers::topology(&probed_pods, |probed| peer(probed.pod, probed.answer()?));
-    topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
+    topology
+        .objections
+        .extend(peers::unresponsive_peers(&topology.members, outputs));
     topology.cluster = probed_pods.servers().next().map(summary);
     topology
 }
 
 /// Whether a server belongs to a pod. The masters list it by IP address or DNS name.
 fn belongs_to(row: &ListedServer<'_>, pod: &Pod) -> bool {
-    let host = row.address.rsplit_once(':').map_or(row.address, |(host, _)| host);
+    let host = row
+        .address
+        .rsplit_once(':')
+        .map_or(row.address, |(host, _)| host);
     pod.is_host(host)
 }
 
 fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
     let servers = universe.servers.as_ref().map_err(Clone::clone);
-    let server = servers.as_ref().ok().and_then(|all| all.iter().find(|row| belongs_to(row, pod)));
+    let server = servers
+        .as_ref()
+        .ok()
+        .and_then(|all| all.iter().find(|row| belongs_to(row, pod)));
     let master = universe.masters.iter().find(|row| belongs_to(row, pod));
     let Some(row) = server.or(master) else {
         // The server counts as unregistered only if the list of tablet servers is known, too.
         return servers.map(|_| unlisted_peer(pod, universe));
     };
-    let tablets = universe.tablets.as_ref().ok().filter(|_| server.is_some()).map(|number| count(*number, "tablet"));
+    let tablets = universe
+        .tablets
+        .as_ref()
+        .ok()
+        .filter(|_| server.is_some())
+        .map(|number| count(*number, "tablet"));
     let shown_as = match row.role {
         Some(role) if row.is_alive() => role.to_ascii_lowercase(),
         _ if row.is_alive() && universe.is_blacklisted(row) => "drained".to_owned(),
@@ -96,7 +119,9 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
             .into_iter()
             .chain(master.map(|_| masters(pod, universe)))
             .collect(),
-        objections: server.map(|row| server_objections(row, universe)).unwrap_or_default(),
+        objections: server
+            .map(|row| server_objections(row, universe))
+            .unwrap_or_default(),
         ..unlisted_peer(pod, universe)
     })
 }
@@ -112,33 +137,49 @@ fn unlisted_peer(pod: &Pod, universe: &Universe<'_>) -> Peer {
 }
 
 fn masters(pod: &Pod, universe: &Universe<'_>) -> Part {
-    let vote = |row: &ListedServer<'_>| PartCopy::new(belongs_to(row, pod).then(|| pod.name()), row.is_alive());
+    let vote = |row: &ListedServer<'_>| {
+        PartCopy::new(belongs_to(row, pod).then(|| pod.name()), row.is_alive())
+    };
     Part::voters("master", universe.masters.iter().map(vote))
 }
 
-/// Any tablet of a server. The other replicas count as in sync, because [`server_objections`] has those that are not.
+/// Any tablet of a server. The other replicas count as in sync, because [`server_objections`] has
+/// those that are not.
 fn tablets_of(pod: &Pod, universe: &Universe<'_>) -> Option<Part> {
     let factor = *universe.replication_factor.as_ref().ok()?;
-    Some(Part::voters("tablet replica", PartCopy::counted(pod.name(), factor, factor)))
+    Some(Part::voters(
+        "tablet replica",
+        PartCopy::counted(pod.name(), factor, factor),
+    ))
 }
 
-/// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
+/// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so
+/// all others must be available.
 fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Objection> {
-    let mut found =
-        Vec::from_iter(universe.is_needed.then(|| Rule::Quorum.transient("tablets would lose their quorum")));
+    let mut found = Vec::from_iter(
+        universe
+            .is_needed
+            .then(|| Rule::Quorum.transient("tablets would lose their quorum")),
+    );
     if let Err(why) = &universe.replication_factor {
         found.push(Rule::Quorum.unknown(format!("the replication factor is unknown ({why})")));
     }
     match &universe.under_replicated {
         Ok(0) => return found,
-        Ok(some) => found.push(Rule::CopyKept.transient(format!("{} too few replicas", tablets_have(*some)))),
-        // A server that was removed stays in the list as dead, which does not matter when no tablet lacks a replica.
+        Ok(some) => found
+            .push(Rule::CopyKept.transient(format!("{} too few replicas", tablets_have(*some)))),
+        // A server that was removed stays in the list as dead, which does not matter when no tablet
+        // lacks a replica.
         Err(why) => {
             let servers = universe.servers.iter().flatten();
-            let dead: Vec<&str> =
-                servers.filter(|row| !row.is_alive() && row.uuid != own.uuid).map(|row| row.address).collect();
+            let dead: Vec<&str> = servers
+                .filter(|row| !row.is_alive() && row.uuid != own.uuid)
+                .map(|row| row.address)
+                .collect();
             found.push(if dead.is_empty() {
-                Rule::CopyKept.unknown(format!("it is unknown whether tablets have too few replicas ({why})"))
+                Rule::CopyKept.unknown(format!(
+                    "it is unknown whether tablets have too few replicas ({why})"
+                ))
             } else {
                 Rule::MemberDown.transient(format!("{} not alive", few(&dead)))
             });
@@ -148,17 +189,30 @@ fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Obj
 }
 
 fn tablets_have(tablets: usize) -> String {
-    format!("{} {}", count(tablets, "tablet"), if tablets == 1 { "has" } else { "have" })
+    format!(
+        "{} {}",
+        count(tablets, "tablet"),
+        if tablets == 1 { "has" } else { "have" }
+    )
 }
 
 /// Summarizes the universe: "3 masters, led by yb-master-1:7100, 3 of 3 tablet servers alive".
 fn summary(universe: &Universe<'_>) -> String {
     let mut parts = vec![count(universe.masters.len(), "master")];
-    let leader = universe.masters.iter().find(|row| row.role == Some("LEADER"));
-    parts.push(leader.map_or_else(|| "no leader".to_owned(), |row| format!("led by {}", row.address)));
+    let leader = universe
+        .masters
+        .iter()
+        .find(|row| row.role == Some("LEADER"));
+    parts.push(leader.map_or_else(
+        || "no leader".to_owned(),
+        |row| format!("led by {}", row.address),
+    ));
     if let Ok(servers) = &universe.servers {
         let alive = servers.iter().filter(|row| row.is_alive()).count();
-        parts.push(format!("{alive} of {} alive", count(servers.len(), "tablet server")));
+        parts.push(format!(
+            "{alive} of {} alive",
+            count(servers.len(), "tablet server")
+        ));
     }
     parts.join(", ")
 }

@@ -1,4 +1,5 @@
-//! Removes a tablet server: blacklists it, so that its tablets move to other servers first. Masters cannot be removed.
+//! Removes a tablet server: blacklists it, so that its tablets move to other servers first. Masters
+//! cannot be removed.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,9 @@ use super::{SCRIPT, belongs_to};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{OneOf, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, last_pod, none_remaining, observed_undo};
+use crate::engine::removal::{
+    ClusterAdmin, current_objections, holds_if, last_pod, none_remaining, observed_undo,
+};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Pod, Rule, Verdict};
@@ -28,8 +31,13 @@ operations! {
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let refused = |objection| Removal::refused(vec![objection]);
-    let unknown = |why: &str| request.refuse_unknown(why, "the state of the universe must be known");
-    let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
+    let unknown =
+        |why: &str| request.refuse_unknown(why, "the state of the universe must be known");
+    let Some(pod) = answers
+        .pods
+        .iter()
+        .find(|pod| pod.meta.name == request.name.0)
+    else {
         return unknown("pod not found");
     };
     let universe = match Universe::read(answers.outputs, pod) {
@@ -43,16 +51,23 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Ok(servers) => servers,
         Err(why) => return unknown(why),
     };
-    let Some(own) = servers.iter().find(|row| belongs_to(row, pod)) else { return unknown("no master lists it") };
+    let Some(own) = servers.iter().find(|row| belongs_to(row, pod)) else {
+        return unknown("no master lists it");
+    };
     let mut objections = objections(answers, request, &universe, own);
     objections.extend(last_pod(request));
-    let Some(admin) = request.admin(own.address) else { return Removal::refused(objections) };
+    let Some(admin) = request.admin(own.address) else {
+        return Removal::refused(objections);
+    };
     Removal {
         objections,
         before: vec![request.when_safe(drain(&admin))],
         still_empty: Some(is_empty(&admin)),
         after: vec![clear_blacklist(&admin)],
-        bytes_to_move: Some(Known::or_unknown(own.bytes, "the amount of data on the server is unknown")),
+        bytes_to_move: Some(Known::or_unknown(
+            own.bytes,
+            "the amount of data on the server is unknown",
+        )),
         drains_data: true,
         ..Removal::default()
     }
@@ -61,8 +76,14 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn master_objection(pod: &Pod) -> Objection {
     Rule::PrimaryKept
         .permanent(format!("{} is a master", pod.meta.name))
-        .limit("the number of masters must match the replication factor and the master list of every server")
-        .hint("change replicas.master of the chart, and the master list with `yb-admin change_master_config`")
+        .limit(
+            "the number of masters must match the replication factor and the master list of every \
+             server",
+        )
+        .hint(
+            "change replicas.master of the chart, and the master list with `yb-admin \
+             change_master_config`",
+        )
 }
 
 fn objections(
@@ -72,16 +93,32 @@ fn objections(
     own: &ListedServer<'_>,
 ) -> Vec<Objection> {
     let requirement = "the universe must be healthy before a server is removed";
-    let mut found: Vec<Objection> =
-        current_objections(answers, request, requirement, |one| one.rule != Rule::Quorum).collect();
-    let is_being_removed =
-        |row: &ListedServer<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(row, pod));
-    let remaining = universe.servers.iter().flatten().filter(|row| row.is_alive() && !is_being_removed(row)).count();
+    let mut found: Vec<Objection> = current_objections(answers, request, requirement, |one| {
+        one.rule != Rule::Quorum
+    })
+    .collect();
+    let is_being_removed = |row: &ListedServer<'_>| {
+        answers
+            .pods
+            .iter()
+            .any(|pod| !request.remains(pod) && belongs_to(row, pod))
+    };
+    let remaining = universe
+        .servers
+        .iter()
+        .flatten()
+        .filter(|row| row.is_alive() && !is_being_removed(row))
+        .count();
     match &universe.replication_factor {
         Ok(replication_factor) if remaining < *replication_factor => found.push(
             Rule::CopyKept
-                .permanent(format!("{} would remain", count(remaining, "tablet server")))
-                .limit(format!("every tablet needs {replication_factor} replicas, each on its own server")),
+                .permanent(format!(
+                    "{} would remain",
+                    count(remaining, "tablet server")
+                ))
+                .limit(format!(
+                    "every tablet needs {replication_factor} replicas, each on its own server"
+                )),
         ),
         Ok(_) => {}
         Err(why) => {
@@ -89,11 +126,22 @@ fn objections(
             found.push(Rule::CopyKept.unknown(measured).limit(requirement));
         }
     }
-    let others = universe.blacklist.iter().flatten().filter(|address| *address != own.address).count();
+    let others = universe
+        .blacklist
+        .iter()
+        .flatten()
+        .filter(|address| *address != own.address)
+        .count();
     if others > 0 {
         let measured = format!("{} already blacklisted", count(others, "other server"));
-        let hint = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` removes them";
-        found.push(Rule::Allocation.permanent(measured).limit("only one server can be removed at a time").hint(hint));
+        let hint = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` \
+                    removes them";
+        found.push(
+            Rule::Allocation
+                .permanent(measured)
+                .limit("only one server can be removed at a time")
+                .hint(hint),
+        );
     }
     found
 }
@@ -105,25 +153,45 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
 /// The effect that removes the server from the blacklist, and its result.
 fn unlist(admin: &ClusterAdmin<'_>) -> (Effect, Check) {
     let description = format!("remove {} from the blacklist", admin.name);
-    let effect = admin.via.command(description, CHANGE_BLACKLIST.with(&["REMOVE", &admin.id]));
-    (effect, admin.check(ServerState::NotBlacklisted, "is no longer blacklisted"))
+    let effect = admin
+        .via
+        .command(description, CHANGE_BLACKLIST.with(&["REMOVE", &admin.id]));
+    (
+        effect,
+        admin.check(ServerState::NotBlacklisted, "is no longer blacklisted"),
+    )
 }
 
 /// Blacklists the server, so that its tablets move to other servers.
 fn drain(admin: &ClusterAdmin<'_>) -> Step {
-    let description = format!("move the tablets of {} to other servers (change_blacklist)", admin.name);
-    let effect = admin.via.command(description, CHANGE_BLACKLIST.with(&["ADD", &admin.id]));
+    let description = format!(
+        "move the tablets of {} to other servers (change_blacklist)",
+        admin.name
+    );
+    let effect = admin
+        .via
+        .command(description, CHANGE_BLACKLIST.with(&["ADD", &admin.id]));
     let (unlist, is_unlisted) = unlist(admin);
     Step {
-        applied_when: AppliedWhen::Observed(admin.check(ServerState::Blacklisted, "is blacklisted")),
-        ..Step::observed(effect, is_empty(admin), observed_undo(unlist, is_unlisted), DRAIN_TIMEOUT)
+        applied_when: AppliedWhen::Observed(
+            admin.check(ServerState::Blacklisted, "is blacklisted"),
+        ),
+        ..Step::observed(
+            effect,
+            is_empty(admin),
+            observed_undo(unlist, is_unlisted),
+            DRAIN_TIMEOUT,
+        )
     }
 }
 
-/// Removes it from the blacklist once it is dead: a new server with its address would otherwise get no tablets.
+/// Removes it from the blacklist once it is dead: a new server with its address would otherwise get
+/// no tablets.
 fn clear_blacklist(admin: &ClusterAdmin<'_>) -> Step {
     let (unlist, is_unlisted) = unlist(admin);
-    let undo = Undo::NotNeeded { why: "it is only needed for the removal".to_owned() };
+    let undo = Undo::NotNeeded {
+        why: "it is only needed for the removal".to_owned(),
+    };
     Step {
         requires: vec![admin.check(ServerState::Dead, "is dead according to the masters")],
         ..Step::observed(unlist, is_unlisted, undo, SETTING_TIMEOUT)
@@ -145,22 +213,34 @@ impl Condition for WithId<ServerState> {
         let (server, probed_pods) = (&self.id, answers.parse(Universe::read));
         let mut universes = probed_pods.servers();
         let verdict = match self.condition {
-            ServerState::Blacklisted | ServerState::NotBlacklisted => {
-                universes.find_map(|universe| universe.blacklist.as_ref().ok()).map(|blacklist| {
-                    holds_if(blacklist.contains(server) == (self.condition == ServerState::Blacklisted), || {
-                        format!("the blacklist entry of {server} has not changed yet")
-                    })
+            ServerState::Blacklisted | ServerState::NotBlacklisted => universes
+                .find_map(|universe| universe.blacklist.as_ref().ok())
+                .map(|blacklist| {
+                    holds_if(
+                        blacklist.contains(server) == (self.condition == ServerState::Blacklisted),
+                        || format!("the blacklist entry of {server} has not changed yet"),
+                    )
+                }),
+            // Counted by the server itself: after a change of the master leader, the reported
+            // progress is 100% too early.
+            ServerState::Empty => {
+                let tablets = probed_pods
+                    .answer_of(pod)
+                    .and_then(|universe| universe.tablets.clone());
+                tablets.ok().map(|remaining| {
+                    none_remaining(remaining, "tablet", &format!("still on {pod}"))
                 })
             }
-            // Counted by the server itself: after a change of the master leader, the reported progress is 100% too early.
-            ServerState::Empty => {
-                let tablets = probed_pods.answer_of(pod).and_then(|universe| universe.tablets.clone());
-                tablets.ok().map(|remaining| none_remaining(remaining, "tablet", &format!("still on {pod}")))
-            }
-            ServerState::Dead => universes.find_map(|universe| universe.servers.as_ref().ok()).map(|servers| {
-                let alive = servers.iter().any(|row| row.address == server && row.is_alive());
-                holds_if(!alive, || format!("the masters still report {server} as alive"))
-            }),
+            ServerState::Dead => universes
+                .find_map(|universe| universe.servers.as_ref().ok())
+                .map(|servers| {
+                    let alive = servers
+                        .iter()
+                        .any(|row| row.address == server && row.is_alive());
+                    holds_if(!alive, || {
+                        format!("the masters still report {server} as alive")
+                    })
+                }),
         };
         verdict.unwrap_or_else(|| Verdict::unknown("the masters do not report it"))
     }

@@ -1,9 +1,10 @@
 //! ZooKeeper.
 //!
-//! One probe per pod (`probe.sh`): the response to `srvr`, which every ZooKeeper allows by default, and the server list in its
-//! configuration. With dynamic reconfiguration, the server writes the last committed list there. A removed server keeps following the
-//! leader without a vote, so its own response does not show whether it is a member. `ruok` is no help either: it succeeds without a
-//! quorum. The recordings in `tests/data/zookeeper` are from ZooKeeper 3.9.3.
+//! One probe per pod (`probe.sh`): the response to `srvr`, which every ZooKeeper allows by default,
+//! and the server list in its configuration. With dynamic reconfiguration, the server writes the
+//! last committed list there. A removed server keeps following the leader without a vote, so its
+//! own response does not show whether it is a member. `ruok` is no help either: it succeeds without
+//! a quorum. The recordings in `tests/data/zookeeper` are from ZooKeeper 3.9.3.
 
 mod keeper;
 mod removal;
@@ -37,7 +38,12 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "shell",
     ],
     ports: &[[2181, 3888], [2181, 2888]],
-    variables: &["ZOO_SERVERS", "ZOO_MY_ID", "ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID"],
+    variables: &[
+        "ZOO_SERVERS",
+        "ZOO_MY_ID",
+        "ZOO_SERVER_ID",
+        "ZOOKEEPER_SERVER_ID",
+    ],
 };
 
 /// The entry in `ENGINES`.
@@ -52,7 +58,9 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer: LeaderTransfer::Manual(
         "none is needed before a restart: the others elect a new leader when it stops",
     ),
-    resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
+    resync: Resync::Never(
+        "a server with an empty volume could elect a leader that lacks committed transactions",
+    ),
     is_verified: true,
     role_probes: &[server::ID],
     quorum_ports: &[3888],

@@ -14,12 +14,18 @@ pub(super) const SCRIPT: &str = concat!(include_str!("srvr.sh"), include_str!("p
 pub(super) const ID: &str = "zookeeper";
 
 /// Response without a quorum to all commands except `ruok`: of ZooKeeper, and of ClickHouse Keeper.
-const NOT_SERVING: [&str; 2] =
-    ["This ZooKeeper instance is not currently serving requests", "This instance is not currently serving requests"];
+const NOT_SERVING: [&str; 2] = [
+    "This ZooKeeper instance is not currently serving requests",
+    "This instance is not currently serving requests",
+];
 
 /// Creates the probe.
 pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &[]),
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -45,25 +51,43 @@ impl Server {
         let text = stdout_of(outputs, pod, ID)?;
         let body = text.strip_suffix("\nend\n").ok_or("incomplete output")?;
         let stat = |key: &str| unique_line(body, key)?.strip_prefix(": ").map(str::trim);
-        let setting = |key: &str| unique_line(body, key)?.strip_prefix('=').filter(|value| !value.is_empty());
+        let setting = |key: &str| {
+            unique_line(body, key)?
+                .strip_prefix('=')
+                .filter(|value| !value.is_empty())
+        };
         let mode = stat("Mode");
         let keeper_version = stat("ClickHouse Keeper version");
         let listed = servers(body);
-        // Keeper reports every server without followers as standalone, unless it is a follower itself.
-        let keepers = listed.as_ref().ok().filter(|listed| keeper_version.is_some() && listed.len() > 1);
+        // Keeper reports every server without followers as standalone, unless it is a follower
+        // itself.
+        let keepers = listed
+            .as_ref()
+            .ok()
+            .filter(|listed| keeper_version.is_some() && listed.len() > 1);
         let is_standalone = mode == Some("standalone") && keepers.is_none();
         let is_own_learner = |address: &String| !is_voter(address) && pod.is_host(host(address));
         let role = match mode {
-            Some("standalone") if keepers.is_some_and(|all| all.values().any(is_own_learner)) => RaftRole::Learner,
+            Some("standalone") if keepers.is_some_and(|all| all.values().any(is_own_learner)) => {
+                RaftRole::Learner
+            }
             Some("leader" | "standalone") => RaftRole::Leader,
             Some("follower") => RaftRole::Follower,
             Some("observer") => RaftRole::Learner,
             _ if body.lines().any(|line| NOT_SERVING.contains(&line.trim())) => RaftRole::NoLeader,
-            _ => return Err(format!("unexpected output: {}", one_line(body.lines().next().unwrap_or_default()))),
+            _ => {
+                return Err(format!(
+                    "unexpected output: {}",
+                    one_line(body.lines().next().unwrap_or_default())
+                ));
+            }
         };
         let id = setting("myid").map(one_line);
         let listed = if is_standalone {
-            Ok(BTreeMap::from([(id.clone().unwrap_or_default(), pod.meta.name.clone())]))
+            Ok(BTreeMap::from([(
+                id.clone().unwrap_or_default(),
+                pod.meta.name.clone(),
+            )]))
         } else {
             listed
         };
@@ -71,7 +95,11 @@ impl Server {
         let own_connections = u32::from(keeper_version.is_none());
         Ok(Self {
             role,
-            id: if is_standalone { Some(id.unwrap_or_default()) } else { id },
+            id: if is_standalone {
+                Some(id.unwrap_or_default())
+            } else {
+                id
+            },
             version: stat("Zookeeper version")
                 .or(keeper_version)
                 .and_then(|version| version.trim_start_matches('v').split(['-', ',']).next())
@@ -86,30 +114,49 @@ impl Server {
     }
 }
 
-/// Returns the rest of the line that starts with a word. Two such lines mean that two outputs were mixed: then neither counts.
+/// Returns the rest of the line that starts with a word. Two such lines mean that two outputs were
+/// mixed: then neither counts.
 fn unique_line<'t>(text: &'t str, key: &str) -> Option<&'t str> {
-    let mut found = text.lines().filter_map(|line| line.strip_prefix(key).filter(|rest| rest.starts_with([':', '='])));
+    let mut found = text.lines().filter_map(|line| {
+        line.strip_prefix(key)
+            .filter(|rest| rest.starts_with([':', '=']))
+    });
     found.next().filter(|_| found.next().is_none())
 }
 
 /// Parses the server list of a configuration.
 fn servers(body: &str) -> Result<BTreeMap<String, String>, String> {
-    if body.lines().any(|line| line.starts_with("group.") || line.starts_with("weight.")) {
+    if body
+        .lines()
+        .any(|line| line.starts_with("group.") || line.starts_with("weight."))
+    {
         return Err("the configuration has weights or groups".to_owned());
     }
-    let found = body.lines().filter_map(|line| line.strip_prefix("server.")?.split_once('='));
-    let found: BTreeMap<String, String> = found.map(|(id, address)| (one_line(id), one_line(address))).collect();
-    if found.is_empty() { Err("its configuration lists no servers".to_owned()) } else { Ok(found) }
+    let found = body
+        .lines()
+        .filter_map(|line| line.strip_prefix("server.")?.split_once('='));
+    let found: BTreeMap<String, String> = found
+        .map(|(id, address)| (one_line(id), one_line(address)))
+        .collect();
+    if found.is_empty() {
+        Err("its configuration lists no servers".to_owned())
+    } else {
+        Ok(found)
+    }
 }
 
-/// Whether a server address is that of a voter: not of an observer of ZooKeeper, nor of a learner of ClickHouse Keeper.
+/// Whether a server address is that of a voter: not of an observer of ZooKeeper, nor of a learner
+/// of ClickHouse Keeper.
 pub(super) fn is_voter(address: &str) -> bool {
     !address.contains(":observer") && !address.contains(";learner")
 }
 
 /// Host of a server address: `zk-0.zk:2888:3888`, `[fd00::3]:2888:3888`.
 pub(super) fn host(address: &str) -> &str {
-    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+    match address
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+    {
         Some((address, _)) => address,
         None => address.split(':').next().unwrap_or(address),
     }

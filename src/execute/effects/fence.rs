@@ -1,4 +1,5 @@
-//! Takes the volumes from a member, lends them to a helper pod, and returns them. [`FENCE_LABEL`] explains why that keeps it from starting.
+//! Takes the volumes from a member, lends them to a helper pod, and returns them. [`FENCE_LABEL`]
+//! explains why that keeps it from starting.
 //!
 //! ```text
 //!             PV refers to          PVC of the member
@@ -14,17 +15,21 @@ use super::StageProgress;
 use super::migrate::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
 use crate::cluster::{Api, Cluster, ClusterError, Pv, Pvc, RequestMode};
 use crate::model::{
-    FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, POSITION_ANNOTATION, is_fence_reference, lent_claim_name,
+    FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, POSITION_ANNOTATION, is_fence_reference,
+    lent_claim_name,
 };
 use crate::plan::{BoundVolume, RunId};
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
-pub(super) const EXPLANATION: &str =
-    "Lost on purpose, so that a former primary cannot start. Do not delete it; see kubectl stateful status.";
+pub(super) const EXPLANATION: &str = "Lost on purpose, so that a former primary cannot start. Do \
+    not delete it; see kubectl stateful status.";
 
 /// Whether the member of a PV cannot start with it.
 pub(super) fn is_fenced(volume: &Pv) -> bool {
-    let name = volume.claim_ref().and_then(|claim| claim.name.as_deref()).unwrap_or_default();
+    let name = volume
+        .claim_ref()
+        .and_then(|claim| claim.name.as_deref())
+        .unwrap_or_default();
     volume.label(FENCE_LABEL).is_some() && is_fence_reference(name, volume.claim_uid())
 }
 
@@ -37,7 +42,10 @@ pub(in crate::execute) struct Fence<'a> {
 
 impl Fence<'_> {
     /// Done when no PVC is bound any more.
-    pub(in crate::execute) async fn raise(&self, mode: RequestMode) -> Result<StageProgress, ClusterError> {
+    pub(in crate::execute) async fn raise(
+        &self,
+        mode: RequestMode,
+    ) -> Result<StageProgress, ClusterError> {
         for planned in self.volumes {
             let (claim, mut volume) = self.read(planned).await?;
             if !is_fenced(&volume) {
@@ -57,7 +65,11 @@ impl Fence<'_> {
                 self.claims()
                     .annotate(
                         &claim,
-                        json!({FENCE_LABEL: EXPLANATION, POSITION_ANNOTATION: null, RETRY_ANNOTATION: claim.version()}),
+                        json!({
+                            FENCE_LABEL: EXPLANATION,
+                            POSITION_ANNOTATION: null,
+                            RETRY_ANNOTATION: claim.version(),
+                        }),
                     )
                     .await?;
                 return Ok(StageProgress::Waiting(format!(
@@ -66,7 +78,12 @@ impl Fence<'_> {
                     volume.name()
                 )));
             }
-            self.claims().annotate(&claim, json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null})).await?;
+            self.claims()
+                .annotate(
+                    &claim,
+                    json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null}),
+                )
+                .await?;
         }
         Ok(StageProgress::Done)
     }
@@ -78,41 +95,75 @@ impl Fence<'_> {
             if is_fenced(&volume) {
                 self.refer(&volume, claim.name(), Some(claim.uid())).await?;
             }
-            // A provisioner erases a PV with the policy `Delete` while its phase is still `Released`.
+            // A provisioner erases a PV with the policy `Delete` while its phase is still
+            // `Released`.
             if is_fenced(&volume) || claim.phase() != "Bound" || volume.phase() != "Bound" {
-                self.claims().annotate(&claim, json!({RETRY_ANNOTATION: claim.version()})).await?;
-                return Ok(StageProgress::Waiting(format!("pvc/{} is not bound yet", claim.name())));
+                self.claims()
+                    .annotate(&claim, json!({RETRY_ANNOTATION: claim.version()}))
+                    .await?;
+                return Ok(StageProgress::Waiting(format!(
+                    "pvc/{} is not bound yet",
+                    claim.name()
+                )));
             }
             if let Some(policy) = volume.label(FENCE_LABEL) {
-                let patch = json!({"metadata": {"labels": {FENCE_LABEL: null}}, "spec": {"persistentVolumeReclaimPolicy": policy}});
-                self.persistent_volumes().patch_unchanged(&volume, patch).await?;
+                let patch = json!({
+                    "metadata": {"labels": {FENCE_LABEL: null}},
+                    "spec": {"persistentVolumeReclaimPolicy": policy},
+                });
+                self.persistent_volumes()
+                    .patch_unchanged(&volume, patch)
+                    .await?;
             }
             self.claims()
-                .annotate(&claim, json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}))
+                .annotate(
+                    &claim,
+                    json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}),
+                )
                 .await?;
         }
         Ok(StageProgress::Done)
     }
 
     /// Records what a helper pod has read on the volumes.
-    pub(in crate::execute) async fn record_position(&self, report: &str) -> Result<(), ClusterError> {
-        let Some(first) = self.volumes.first() else { return Ok(()) };
-        self.claims().annotate(&self.read(first).await?.0, json!({POSITION_ANNOTATION: report})).await
+    pub(in crate::execute) async fn record_position(
+        &self,
+        report: &str,
+    ) -> Result<(), ClusterError> {
+        let Some(first) = self.volumes.first() else {
+            return Ok(());
+        };
+        self.claims()
+            .annotate(
+                &self.read(first).await?.0,
+                json!({POSITION_ANNOTATION: report}),
+            )
+            .await
     }
 
     /// Binds each fenced PV to a temporary PVC.
     pub(super) async fn lend(&self, run: &RunId) -> Result<StageProgress, ClusterError> {
         for planned in self.volumes {
-            let ((claim, volume), name) = (self.read(planned).await?, lent_claim_name(&planned.claim.name));
+            let ((claim, volume), name) = (
+                self.read(planned).await?,
+                lent_claim_name(&planned.claim.name),
+            );
             if !is_fenced(&volume) {
-                return Err(ClusterError::Conflict(format!("pv/{} is no longer fenced", volume.name())));
+                return Err(ClusterError::Conflict(format!(
+                    "pv/{} is no longer fenced",
+                    volume.name()
+                )));
             }
             match self.claims().find(&name).await? {
                 Some(lent) if lent.is_terminating() => {}
-                Some(lent) if lent.phase() == "Bound" && volume.claim_uid() == lent.uid() => continue,
+                Some(lent) if lent.phase() == "Bound" && volume.claim_uid() == lent.uid() => {
+                    continue;
+                }
                 Some(lent) => {
                     self.refer(&volume, &name, Some(lent.uid())).await?;
-                    self.claims().annotate(&lent, json!({RETRY_ANNOTATION: lent.version()})).await?;
+                    self.claims()
+                        .annotate(&lent, json!({RETRY_ANNOTATION: lent.version()}))
+                        .await?;
                 }
                 None => {
                     self.refer(&volume, &name, None).await?;
@@ -121,7 +172,9 @@ impl Fence<'_> {
                     self.claims().create(&manifest).await?;
                 }
             }
-            return Ok(StageProgress::Waiting(format!("pvc/{name} is not bound yet")));
+            return Ok(StageProgress::Waiting(format!(
+                "pvc/{name} is not bound yet"
+            )));
         }
         Ok(StageProgress::Done)
     }
@@ -132,24 +185,39 @@ impl Fence<'_> {
             let name = lent_claim_name(&claim.name);
             let is_lent = |volume: &Pv| {
                 volume.claim_ref().is_some_and(|to| {
-                    to.name.as_ref() == Some(&name) && to.namespace.as_deref() == Some(self.namespace.as_str())
+                    to.name.as_ref() == Some(&name)
+                        && to.namespace.as_deref() == Some(self.namespace.as_str())
                 })
             };
-            if let Some(volume) = self.persistent_volumes().find_same(&volume.name, &volume.uid).await?.filter(is_lent)
+            if let Some(volume) = self
+                .persistent_volumes()
+                .find_same(&volume.name, &volume.uid)
+                .await?
+                .filter(is_lent)
             {
                 self.refer(&volume, &claim.name, Some(FENCED_UID)).await?;
             }
-            if let Some(lent) = self.claims().find(&name).await?.filter(|lent| lent.label(HELPER_LABEL).is_some()) {
+            if let Some(lent) = self
+                .claims()
+                .find(&name)
+                .await?
+                .filter(|lent| lent.label(HELPER_LABEL).is_some())
+            {
                 self.claims().delete(&name, lent.uid()).await?;
             }
         }
         Ok(())
     }
 
-    async fn read(&self, BoundVolume { claim, volume }: &BoundVolume) -> Result<(Pvc, Pv), ClusterError> {
+    async fn read(
+        &self,
+        BoundVolume { claim, volume }: &BoundVolume,
+    ) -> Result<(Pvc, Pv), ClusterError> {
         let (claims, volumes) = (self.claims(), self.persistent_volumes());
-        let (claim, volume) =
-            tokio::try_join!(claims.get_same(&claim.name, &claim.uid), volumes.get_same(&volume.name, &volume.uid))?;
+        let (claim, volume) = tokio::try_join!(
+            claims.get_same(&claim.name, &claim.uid),
+            volumes.get_same(&volume.name, &volume.uid)
+        )?;
         let namespace = volume.claim_ref().and_then(|to| to.namespace.as_deref());
         if claim.volume_name() != volume.name() || namespace != Some(self.namespace.as_str()) {
             return Err(ClusterError::Conflict(format!(
@@ -164,19 +232,32 @@ impl Fence<'_> {
     /// One patch: with the policy `Delete`, a PV without its PVC would be erased.
     pub(super) async fn unbind(&self, volume: &Pv, mode: RequestMode) -> Result<Pv, ClusterError> {
         let patch = json!({
-            "metadata": {"labels": {FENCE_LABEL: volume.label(FENCE_LABEL).or(volume.reclaim_policy())}},
+            "metadata": {
+                "labels": {FENCE_LABEL: volume.label(FENCE_LABEL).or(volume.reclaim_policy())},
+            },
             "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}},
         });
-        self.persistent_volumes().with_mode(mode).patch_unchanged(volume, patch).await
+        self.persistent_volumes()
+            .with_mode(mode)
+            .patch_unchanged(volume, patch)
+            .await
     }
 
-    /// Without a uid, the PV is reserved for the next PVC of that name. The controller may clear a reference that it has set itself.
-    pub(super) async fn refer(&self, volume: &Pv, name: &str, uid: Option<&str>) -> Result<Pv, ClusterError> {
+    /// Without a uid, the PV is reserved for the next PVC of that name. The controller may clear a
+    /// reference that it has set itself.
+    pub(super) async fn refer(
+        &self,
+        volume: &Pv,
+        name: &str,
+        uid: Option<&str>,
+    ) -> Result<Pv, ClusterError> {
         let patch = json!({
             "metadata": {"annotations": {BOUND_BY_CONTROLLER: null}},
             "spec": {"claimRef": {"name": name, "uid": uid, "resourceVersion": null}},
         });
-        self.persistent_volumes().patch_unchanged(volume, patch).await
+        self.persistent_volumes()
+            .patch_unchanged(volume, patch)
+            .await
     }
 
     pub(super) fn claims(&self) -> Api<'_, PersistentVolumeClaim> {

@@ -1,5 +1,5 @@
-//! Helper pods: they mount the volumes of a member that does not run. Each is made from the pod template of the StatefulSet, with another
-//! command.
+//! Helper pods: they mount the volumes of a member that does not run. Each is made from the pod
+//! template of the StatefulSet, with another command.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,37 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
 use super::fence::Fence;
-use super::pod_template::{self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context};
+use super::pod_template::{
+    self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context,
+};
 use super::{StageProgress, elements, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{HELPER_LABEL, copy_claim_name, lent_claim_name};
 use crate::plan::{BoundVolume, HelperPod, HelperVolumes, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
-const POD_FIELDS: &[&str] = &["dnsConfig", "dnsPolicy", "enableServiceLinks", "hostAliases", "serviceAccountName"];
+const POD_FIELDS: &[&str] = &[
+    "dnsConfig",
+    "dnsPolicy",
+    "enableServiceLinks",
+    "hostAliases",
+    "serviceAccountName",
+];
 
 /// Fields of the container that the helper pod needs.
-const CONTAINER_FIELDS: &[&str] = &["envFrom", "image", "imagePullPolicy", "name", "resources", "workingDir"];
+const CONTAINER_FIELDS: &[&str] = &[
+    "envFrom",
+    "image",
+    "imagePullPolicy",
+    "name",
+    "resources",
+    "workingDir",
+];
 
 const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "subPathExpr"];
 
-/// The annotation of a helper pod with its operation. Its command cannot be compared: admission webhooks may wrap it.
+/// The annotation of a helper pod with its operation. Its command cannot be compared: admission
+/// webhooks may wrap it.
 const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
 
 /// The state of a helper pod.
@@ -31,11 +47,13 @@ pub(in crate::execute) enum HelperState {
     Starting(String),
     Running,
     Succeeded,
-    /// With the end of its output. Only for a pod without an input: a check finds the failure of another one.
+    /// With the end of its output. Only for a pod without an input: a check finds the failure of
+    /// another one.
     Failed(String),
 }
 
-/// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to another step, is deleted first.
+/// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to
+/// another step, is deleted first.
 ///
 /// # Errors
 /// If it cannot be created, or a PVC is not the planned one.
@@ -47,33 +65,55 @@ pub(in crate::execute) async fn create(
     argv: &[String],
 ) -> Result<HelperState, ClusterError> {
     if let Some(pod) = find(cluster, workload, &helper.name).await? {
-        // The input may be a secret, and a forged journal may have started a pod with a script that prints it.
-        let has_operation = pod.annotation(OPERATION_ANNOTATION) == Some(&helper.operation.to_string());
+        // The input may be a secret, and a forged journal may have started a pod with a script that
+        // prints it.
+        let has_operation =
+            pod.annotation(OPERATION_ANNOTATION) == Some(&helper.operation.to_string());
         let is_own = has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str());
         if let Some(state) = state(&pod).filter(|_| is_own) {
             return Ok(state);
         }
         if is_own && helper.input.is_none() && !pod.is_terminating() {
-            return Ok(HelperState::Failed(last_message(&pod).unwrap_or_default().to_owned()));
+            return Ok(HelperState::Failed(
+                last_message(&pod).unwrap_or_default().to_owned(),
+            ));
         }
-        cluster.namespaced::<Pod>(&workload.namespace).delete(pod.name(), pod.uid()).await?;
-        return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
+        cluster
+            .namespaced::<Pod>(&workload.namespace)
+            .delete(pod.name(), pod.uid())
+            .await?;
+        return Ok(HelperState::Starting(
+            "the old helper pod is terminating".to_owned(),
+        ));
     }
-    let fence = Fence { cluster, namespace: &workload.namespace, volumes: helper.volumes.fenced() };
+    let fence = Fence {
+        cluster,
+        namespace: &workload.namespace,
+        volumes: helper.volumes.fenced(),
+    };
     if let StageProgress::Waiting(why) = fence.lend(run).await? {
         return Ok(HelperState::Starting(why));
     }
     let set = statefulset::read(cluster, workload).await?;
     for claim in first_claims(set.json(), helper) {
-        match cluster.namespaced::<PersistentVolumeClaim>(&workload.namespace).create(&claim).await {
+        match cluster
+            .namespaced::<PersistentVolumeClaim>(&workload.namespace)
+            .create(&claim)
+            .await
+        {
             // An earlier attempt has created it. No script overwrites a database.
             Ok(_) | Err(ClusterError::Conflict(_)) => {}
             Err(error) => return Err(error),
         }
     }
     let pod = manifest(set.json(), helper, argv, run).map_err(ClusterError::Malformed)?;
-    cluster.namespaced::<Pod>(&workload.namespace).create(&pod).await?;
-    Ok(HelperState::Starting("the helper pod is starting".to_owned()))
+    cluster
+        .namespaced::<Pod>(&workload.namespace)
+        .create(&pod)
+        .await?;
+    Ok(HelperState::Starting(
+        "the helper pod is starting".to_owned(),
+    ))
 }
 
 /// What a helper pod that has succeeded reports to the user, if anything.
@@ -85,7 +125,9 @@ pub(in crate::execute) async fn report(
     workload: &WorkloadRef,
     name: &str,
 ) -> Result<Option<String>, ClusterError> {
-    let pod = find(cluster, workload, name).await?.filter(|pod| pod.phase() == "Succeeded" && !pod.is_terminating());
+    let pod = find(cluster, workload, name)
+        .await?
+        .filter(|pod| pod.phase() == "Succeeded" && !pod.is_terminating());
     Ok(pod.and_then(|pod| last_message(&pod).map(str::to_owned)))
 }
 
@@ -96,7 +138,9 @@ pub(in crate::execute) fn failure(output: &str) -> String {
 }
 
 fn last_message(pod: &Stored<Pod>) -> Option<&str> {
-    pod.json().pointer("/status/containerStatuses/0/state/terminated/message")?.as_str()
+    pod.json()
+        .pointer("/status/containerStatuses/0/state/terminated/message")?
+        .as_str()
 }
 
 /// Deletes a helper pod of any run, and then the temporary PVCs of its `fenced` volumes.
@@ -110,18 +154,30 @@ pub(in crate::execute) async fn delete(
     fenced: &[BoundVolume],
 ) -> Result<StageProgress, ClusterError> {
     if let Some(pod) = find(cluster, workload, name).await? {
-        // It has only volumes that no member uses, so it does not have to wait for a kubelet that is down.
+        // It has only volumes that no member uses, so it does not have to wait for a kubelet that
+        // is down.
         let options = if pod.is_terminating() && super::nodes::is_down(cluster, pod.node()).await? {
             json!({"gracePeriodSeconds": 0})
         } else {
             json!({})
         };
-        cluster.namespaced::<Pod>(&workload.namespace).delete_with(name, pod.uid(), options).await?;
+        cluster
+            .namespaced::<Pod>(&workload.namespace)
+            .delete_with(name, pod.uid(), options)
+            .await?;
         if !fenced.is_empty() {
-            return Ok(StageProgress::Waiting(format!("helper pod {name} still exists")));
+            return Ok(StageProgress::Waiting(format!(
+                "helper pod {name} still exists"
+            )));
         }
     }
-    Fence { cluster, namespace: &workload.namespace, volumes: fenced }.take_back().await?;
+    Fence {
+        cluster,
+        namespace: &workload.namespace,
+        volumes: fenced,
+    }
+    .take_back()
+    .await?;
     Ok(StageProgress::Done)
 }
 
@@ -129,32 +185,59 @@ pub(in crate::execute) async fn delete(
 fn first_claims(set: &Value, helper: &HelperPod) -> Vec<Value> {
     let claim = |template: &Value| {
         let mut metadata = Value::Object(pick(&template["metadata"], &["labels", "annotations"]));
-        metadata["name"] = json!(format!("{}-{}", template["metadata"]["name"].as_str()?, helper.member));
-        for (key, value) in set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten() {
+        metadata["name"] = json!(format!(
+            "{}-{}",
+            template["metadata"]["name"].as_str()?,
+            helper.member
+        ));
+        for (key, value) in set["spec"]["selector"]["matchLabels"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
             metadata["labels"][key] = value.clone();
         }
-        Some(
-            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}),
-        )
+        Some(json!({
+            "apiVersion": "v1",
+            "kind": "PersistentVolumeClaim",
+            "metadata": metadata,
+            "spec": template["spec"],
+        }))
     };
-    let templates = elements(&set["spec"]["volumeClaimTemplates"]).filter(|_| helper.volumes == HelperVolumes::First);
+    let templates = elements(&set["spec"]["volumeClaimTemplates"])
+        .filter(|_| helper.volumes == HelperVolumes::First);
     templates.filter_map(claim).collect()
 }
 
 /// Reads a helper pod; `None` if there is none.
-async fn find(cluster: &Cluster, workload: &WorkloadRef, name: &str) -> Result<Option<Stored<Pod>>, ClusterError> {
-    let pod = cluster.namespaced::<Pod>(&workload.namespace).find(name).await?;
-    if pod.as_ref().is_some_and(|pod| pod.label(HELPER_LABEL).is_none()) {
-        return Err(ClusterError::Conflict(format!("pod/{name} exists and is not a helper pod")));
+async fn find(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    name: &str,
+) -> Result<Option<Stored<Pod>>, ClusterError> {
+    let pod = cluster
+        .namespaced::<Pod>(&workload.namespace)
+        .find(name)
+        .await?;
+    if pod
+        .as_ref()
+        .is_some_and(|pod| pod.label(HELPER_LABEL).is_none())
+    {
+        return Err(ClusterError::Conflict(format!(
+            "pod/{name} exists and is not a helper pod"
+        )));
     }
     Ok(pod)
 }
 
 /// The labels of a helper pod: none of the StatefulSet, so that no Service and no PDB selects it.
 pub(super) fn labels(run: &RunId) -> BTreeMap<String, String> {
-    [(HELPER_LABEL, run.0.as_str()), ("app.kubernetes.io/managed-by", "kubectl-stateful")]
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
+    [
+        (HELPER_LABEL, run.0.as_str()),
+        ("app.kubernetes.io/managed-by", "kubectl-stateful"),
+    ]
+    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+    .into()
 }
 
 /// The state of a helper pod; `None` if it failed.
@@ -164,9 +247,14 @@ fn state(pod: &Stored<Pod>) -> Option<HelperState> {
         "Running" => return Some(HelperState::Running),
         "Succeeded" => return Some(HelperState::Succeeded),
         "" => pod.waiting_reason().unwrap_or("Pending"),
-        phase => pod.waiting_reason().or(pod.scheduling_failure()).unwrap_or(phase),
+        phase => pod
+            .waiting_reason()
+            .or(pod.scheduling_failure())
+            .unwrap_or(phase),
     };
-    Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
+    Some(HelperState::Starting(format!(
+        "the helper pod is starting ({reason})"
+    )))
 }
 
 /// Separates the assignments with which a command begins, as a shell does.
@@ -176,19 +264,34 @@ fn split_assignments(argv: &[String]) -> (Vec<(&str, &str)>, &[String]) {
     (variables, command)
 }
 
-/// The variables of the server with these changes. Its paths may depend on the name of its pod, so that is the name of the member.
+/// The variables of the server with these changes. Its paths may depend on the name of its pod, so
+/// that is the name of the member.
 fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> Value {
     let as_member = |variable: &Value| match variable.pointer("/valueFrom/fieldRef/fieldPath") {
-        Some(path) if path == "metadata.name" => json!({"name": variable["name"], "value": helper.member}),
+        Some(path) if path == "metadata.name" => {
+            json!({"name": variable["name"], "value": helper.member})
+        }
         _ => variable.clone(),
     };
-    let kept = elements(&server["env"]).filter(|variable| changes.iter().all(|(name, _)| variable["name"] != *name));
-    kept.map(as_member).chain(changes.iter().map(|(name, value)| json!({"name": name, "value": value}))).collect()
+    let kept = elements(&server["env"])
+        .filter(|variable| changes.iter().all(|(name, _)| variable["name"] != *name));
+    kept.map(as_member)
+        .chain(
+            changes
+                .iter()
+                .map(|(name, value)| json!({"name": name, "value": value})),
+        )
+        .collect()
 }
 
-/// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and data, but the command `argv`. The
-/// values of the environment are only copied.
-fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Result<Value, String> {
+/// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment
+/// and data, but the command `argv`. The values of the environment are only copied.
+fn manifest(
+    set: &Value,
+    helper: &HelperPod,
+    argv: &[String],
+    run: &RunId,
+) -> Result<Value, String> {
     let template = &set["spec"]["template"]["spec"];
     let server = pod_template::container(template, helper.container.as_str())?;
     let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
@@ -201,7 +304,9 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
         };
         Some(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
     });
-    let has = |volumes: &[Value], named: &Value| volumes.iter().any(|volume| volume["name"] == named["name"]);
+    let has = |volumes: &[Value], named: &Value| {
+        volumes.iter().any(|volume| volume["name"] == named["name"])
+    };
     let mut volumes: Vec<Value> = claimed.collect();
     let others = elements(&template["volumes"]).filter(|volume| !has(&volumes, volume));
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
@@ -219,7 +324,16 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     let mut spec = Value::Object(pick(
         template,
-        &[COMMON_FIELDS, POD_FIELDS, if helper.node.is_none() { SCHEDULING_FIELDS } else { &[] }].concat(),
+        &[
+            COMMON_FIELDS,
+            POD_FIELDS,
+            if helper.node.is_none() {
+                SCHEDULING_FIELDS
+            } else {
+                &[]
+            },
+        ]
+        .concat(),
     ));
     spec["securityContext"] = security_context(template);
     spec["containers"] = json!([container]);
@@ -253,25 +367,38 @@ mod tests {
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {
-        let phase = |phase: &str| state(&Stored::decode(json!({"status": {"phase": phase}})).unwrap());
+        let phase =
+            |phase: &str| state(&Stored::decode(json!({"status": {"phase": phase}})).unwrap());
         assert_eq!(
             (phase("Failed"), phase("Running"), phase("Succeeded")),
-            (None, Some(HelperState::Running), Some(HelperState::Succeeded))
+            (
+                None,
+                Some(HelperState::Running),
+                Some(HelperState::Succeeded)
+            )
         );
         let waiting = json!({"status": {"phase": "Pending", "containerStatuses": [
             {"state": {"waiting": {"reason": "ImagePullBackOff"}}}]}});
         assert_eq!(
             state(&Stored::decode(waiting).unwrap()),
-            Some(HelperState::Starting("the helper pod is starting (ImagePullBackOff)".to_owned()))
+            Some(HelperState::Starting(
+                "the helper pod is starting (ImagePullBackOff)".to_owned()
+            ))
         );
     }
 
     fn object_ref(name: &str) -> ObjectRef {
-        ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() }
+        ObjectRef {
+            name: name.to_owned(),
+            uid: format!("{name}-uid").into(),
+        }
     }
 
     fn build_manifest(set: &Value) -> Value {
-        let operation = Operation { name: String::new(), arguments: Vec::new() };
+        let operation = Operation {
+            name: String::new(),
+            arguments: Vec::new(),
+        };
         let helper = HelperPod {
             name: "kubectl-stateful-db-0".to_owned(),
             member: "db-0".into(),
@@ -283,18 +410,33 @@ mod tests {
             container: "postgres".into(),
             description: String::new(),
             operation: operation.clone(),
-            input: Some(Process { pod: object_ref("db-1"), container: "postgres".into(), operation }),
+            input: Some(Process {
+                pod: object_ref("db-1"),
+                container: "postgres".into(),
+                operation,
+            }),
             records_position: false,
             port: None,
         };
         let argv = ["sh", "-c", "true"].map(str::to_owned);
-        manifest(set, &helper, &argv, &RunId("20261121-093015-001".to_owned())).expect("a pod")
+        manifest(
+            set,
+            &helper,
+            &argv,
+            &RunId("20261121-093015-001".to_owned()),
+        )
+        .expect("a pod")
     }
 
     #[test]
     fn a_helper_pod_has_no_privileges_of_the_pod_template() {
         let template = json!({"spec": pod_template::privileged_template()});
-        let set = json!({"spec": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}], "template": template}});
+        let set = json!({
+            "spec": {
+                "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+                "template": template,
+            },
+        });
         pod_template::assert_unprivileged(&build_manifest(&set));
     }
 
@@ -314,9 +456,15 @@ mod tests {
                         "containers": [
                             {"name": "exporter", "image": "x"},
                             {
-                                "name": "postgres", "image": "postgres:17", "args": ["-c", "x=y"],
-                                "env": [{"name": "P", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}],
-                                "readinessProbe": {}, "volumeMounts": [{"name": "data", "mountPath": "/d"}],
+                                "name": "postgres",
+                                "image": "postgres:17",
+                                "args": ["-c", "x=y"],
+                                "env": [{
+                                    "name": "P",
+                                    "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}},
+                                }],
+                                "readinessProbe": {},
+                                "volumeMounts": [{"name": "data", "mountPath": "/d"}],
                             },
                         ],
                     },
@@ -327,7 +475,8 @@ mod tests {
         assert_eq!(
             pod["metadata"]["labels"],
             json!({
-                HELPER_LABEL: "20261121-093015-001", "app.kubernetes.io/managed-by": "kubectl-stateful",
+                HELPER_LABEL: "20261121-093015-001",
+                "app.kubernetes.io/managed-by": "kubectl-stateful",
             }),
             "no labels of the StatefulSet: no Service and no PDB may select it"
         );
@@ -343,12 +492,21 @@ mod tests {
         assert_eq!(
             pod["spec"]["volumes"],
             json!([
-                {"name": "data", "persistentVolumeClaim": {"claimName": "kubectl-stateful-fenced-data-db-0"}},
+                {
+                    "name": "data",
+                    "persistentVolumeClaim": {"claimName": "kubectl-stateful-fenced-data-db-0"},
+                },
                 {"name": "conf", "configMap": {"name": "conf"}},
             ])
         );
         let spec = pod["spec"].as_object().expect("a spec");
-        assert!(!spec.contains_key("affinity") && !spec.contains_key("initContainers"), "{pod}");
-        assert_eq!((&pod["spec"]["nodeName"], &pod["spec"]["restartPolicy"]), (&json!("n1"), &json!("Never")));
+        assert!(
+            !spec.contains_key("affinity") && !spec.contains_key("initContainers"),
+            "{pod}"
+        );
+        assert_eq!(
+            (&pod["spec"]["nodeName"], &pod["spec"]["restartPolicy"]),
+            (&json!("n1"), &json!("Never"))
+        );
     }
 }

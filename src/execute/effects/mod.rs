@@ -1,7 +1,9 @@
-//! What each effect does to the objects of a cluster, one subject in each file, together with the reads that its plan is made from.
+//! What each effect does to the objects of a cluster, one subject in each file, together with the
+//! reads that its plan is made from.
 //!
-//! An effect addresses its objects by uid, and fails with [`ClusterError::Conflict`] if another user or controller has changed what it relies
-//! on. One with several requests first detects its progress, so it can be repeated after a crash.
+//! An effect addresses its objects by uid, and fails with [`ClusterError::Conflict`] if another
+//! user or controller has changed what it relies on. One with several requests first detects its
+//! progress, so it can be repeated after a crash.
 
 /// Returns from a stage unless this part of it is done.
 macro_rules! complete {
@@ -57,25 +59,45 @@ pub(crate) async fn is_allowed(
         "namespace": namespace, "verb": permission.verb, "group": permission.group,
         "resource": permission.resource, "subresource": permission.subresource,
     });
-    let review = cluster.review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}})).await?;
+    let review = cluster
+        .review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}}))
+        .await?;
     Ok(review.status.as_ref().is_some_and(|status| status.allowed))
 }
 
 /// Whether a selector matches these labels. A missing one matches all.
 fn selects(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
-    let LabelSelector { match_labels, match_expressions } = selector.cloned().unwrap_or_default();
-    let requirement = |LabelSelectorRequirement { key, operator, values }| Requirement {
+    let LabelSelector {
+        match_labels,
+        match_expressions,
+    } = selector.cloned().unwrap_or_default();
+    let requirement = |LabelSelectorRequirement {
+                           key,
+                           operator,
+                           values,
+                       }| Requirement {
         key,
         operator,
         values: values.unwrap_or_default(),
     };
-    let expressions = match_expressions.into_iter().flatten().map(requirement).collect();
-    Selector { labels: match_labels.unwrap_or_default(), expressions }.matches(labels)
+    let expressions = match_expressions
+        .into_iter()
+        .flatten()
+        .map(requirement)
+        .collect();
+    Selector {
+        labels: match_labels.unwrap_or_default(),
+        expressions,
+    }
+    .matches(labels)
 }
 
 /// Copies these fields of a JSON object.
 fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
-    fields.iter().filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone()))).collect()
+    fields
+        .iter()
+        .filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone())))
+        .collect()
 }
 
 /// The elements of a JSON list, which may be missing.

@@ -14,7 +14,8 @@ const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
 /// Cordons or uncordons a node.
 ///
 /// # Errors
-/// [`ClusterError::Conflict`] if it is cordoned already: this run would later uncordon a node that another user has cordoned.
+/// [`ClusterError::Conflict`] if it is cordoned already: this run would later uncordon a node that
+/// another user has cordoned.
 pub(in crate::execute) async fn cordon(
     cluster: &Cluster,
     node: &ObjectRef,
@@ -24,13 +25,18 @@ pub(in crate::execute) async fn cordon(
     let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
     let found = nodes.get_same(&node.name, &node.uid).await?;
     match (found.is_cordoned(), cordoned) {
-        (true, true) => {
-            Err(ClusterError::Conflict(format!("another user or controller has already cordoned node/{}", node.name)))
-        }
+        (true, true) => Err(ClusterError::Conflict(format!(
+            "another user or controller has already cordoned node/{}",
+            node.name
+        ))),
         (false, false) => Ok(()),
-        (true, false) | (false, true) => {
-            nodes.patch_unchanged(&found, json!({"spec": {"unschedulable": cordoned.then_some(true)}})).await.map(drop)
-        }
+        (true, false) | (false, true) => nodes
+            .patch_unchanged(
+                &found,
+                json!({"spec": {"unschedulable": cordoned.then_some(true)}}),
+            )
+            .await
+            .map(drop),
     }
 }
 
@@ -54,14 +60,21 @@ pub(in crate::execute) async fn set_taint(
         return Ok(());
     }
     if add && found.taints().iter().any(|taint| taint.key == key) {
-        return Err(ClusterError::Conflict(format!("node/{} has the taint {key} of another run", node.name)));
+        return Err(ClusterError::Conflict(format!(
+            "node/{} has the taint {key} of another run",
+            node.name
+        )));
     }
     let mut taints = taints_without(&found, is_own);
     taints.extend(add.then(|| json!({"key": key, "value": value, "effect": "NoSchedule"})));
-    nodes.patch_unchanged(&found, json!({"spec": {"taints": taints}})).await.map(drop)
+    nodes
+        .patch_unchanged(&found, json!({"spec": {"taints": taints}}))
+        .await
+        .map(drop)
 }
 
-/// Adds the out-of-service taint to a node for a member, or removes it. Labels on the node record the member.
+/// Adds the out-of-service taint to a node for a member, or removes it. Labels on the node record
+/// the member.
 ///
 /// # Errors
 /// [`ClusterError::Conflict`] if the node is ready, or another user or controller added the taint.
@@ -74,31 +87,55 @@ pub(in crate::execute) async fn set_out_of_service(
 ) -> Result<(), ClusterError> {
     let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
     let found = nodes.get_same(&node.name, &node.uid).await?;
-    let is_out_of_service = |taint: &Taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute";
+    let is_out_of_service =
+        |taint: &Taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute";
     let has_taint = found.taints().iter().any(is_out_of_service);
     if add && has_taint {
-        let message = format!("another user or controller has tainted node/{} as out-of-service", node.name);
+        let message = format!(
+            "another user or controller has tainted node/{} as out-of-service",
+            node.name
+        );
         return Err(ClusterError::Conflict(message));
     }
     if add && found.is_ready() {
-        return Err(ClusterError::Conflict(format!("node/{} is Ready, not shut down", node.name)));
+        return Err(ClusterError::Conflict(format!(
+            "node/{} is Ready, not shut down",
+            node.name
+        )));
     }
     if !add && !has_taint {
         return Ok(());
     }
     let mut taints = taints_without(&found, is_out_of_service);
-    taints.extend(
-        add.then(|| json!({"key": OUT_OF_SERVICE_TAINT, "value": OUT_OF_SERVICE_VALUE, "effect": "NoExecute"})),
-    );
+    taints.extend(add.then(|| {
+        json!({
+            "key": OUT_OF_SERVICE_TAINT,
+            "value": OUT_OF_SERVICE_VALUE,
+            "effect": "NoExecute",
+        })
+    }));
     let [namespace_label, pod_label] = OUT_OF_SERVICE_LABELS;
-    let labels = json!({namespace_label: add.then_some(namespace), pod_label: add.then_some(member)});
-    nodes.patch_unchanged(&found, json!({"metadata": {"labels": labels}, "spec": {"taints": taints}})).await.map(drop)
+    let labels =
+        json!({namespace_label: add.then_some(namespace), pod_label: add.then_some(member)});
+    nodes
+        .patch_unchanged(
+            &found,
+            json!({"metadata": {"labels": labels}, "spec": {"taints": taints}}),
+        )
+        .await
+        .map(drop)
 }
 
 /// The other taints of a node, as JSON: a patch replaces the whole list.
 fn taints_without(node: &Stored<Node>, is_removed: impl Fn(&Taint) -> bool) -> Vec<Value> {
-    let taints = node.taints().iter().zip(elements(&node.json()["spec"]["taints"]));
-    taints.filter(|(taint, _)| !is_removed(taint)).map(|(_, json)| json.clone()).collect()
+    let taints = node
+        .taints()
+        .iter()
+        .zip(elements(&node.json()["spec"]["taints"]));
+    taints
+        .filter(|(taint, _)| !is_removed(taint))
+        .map(|(_, json)| json.clone())
+        .collect()
 }
 
 /// Whether a pod has a node that is not ready, or deleted. False if the user may not read that.

@@ -1,7 +1,9 @@
-//! Replaces a StatefulSet with one that has another `volumeClaimTemplate`, and adopts the same pods.
+//! Replaces a StatefulSet with one that has another `volumeClaimTemplate`, and adopts the same
+//! pods.
 //!
-//! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all that is left of it. Its *manifest* is JSON,
-//! so that the new StatefulSet keeps the fields of newer Kubernetes versions.
+//! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all
+//! that is left of it. Its *manifest* is JSON, so that the new StatefulSet keeps the fields of
+//! newer Kubernetes versions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +26,8 @@ const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The annotation of a StatefulSet with the run that must still restore its settings.
 const RECREATED_BY: &str = "kubectl-stateful.io/recreated-by";
-/// How long the garbage collector may take to orphan the pods before the wait is reported, and can be interrupted.
+/// How long the garbage collector may take to orphan the pods before the wait is reported, and can
+/// be interrupted.
 const ORPHAN_TIME: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -36,37 +39,59 @@ pub(crate) async fn read(
 ) -> Result<Recreation, ClusterError> {
     let found = statefulset::read(cluster, set).await?;
     let name = found.update_revision();
-    let revision = cluster.namespaced::<ControllerRevision>(&set.namespace).get(name).await?;
+    let revision = cluster
+        .namespaced::<ControllerRevision>(&set.namespace)
+        .get(name)
+        .await?;
     Ok(Recreation {
         volume: volume.clone(),
-        revision: ObjectRef { name: name.to_owned(), uid: revision.uid().into() },
+        revision: ObjectRef {
+            name: name.to_owned(),
+            uid: revision.uid().into(),
+        },
         manifest: without_pod_template(&found, &revision),
     })
 }
 
-/// Names the other controllers that would adopt pods with these labels, or their revisions, once they are orphaned.
+/// Names the other controllers that would adopt pods with these labels, or their revisions, once
+/// they are orphaned.
 pub(crate) async fn competing_controllers(
     cluster: &Cluster,
     set: &WorkloadRef,
     labels: &BTreeMap<String, String>,
 ) -> Result<Vec<String>, ClusterError> {
     Ok([
-        competing::<StatefulSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
-        competing::<DaemonSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
-        competing::<ReplicaSet>(cluster, set, labels, |one| Some(&one.spec.as_ref()?.selector)).await?,
+        competing::<StatefulSet>(cluster, set, labels, |one| {
+            Some(&one.spec.as_ref()?.selector)
+        })
+        .await?,
+        competing::<DaemonSet>(cluster, set, labels, |one| {
+            Some(&one.spec.as_ref()?.selector)
+        })
+        .await?,
+        competing::<ReplicaSet>(cluster, set, labels, |one| {
+            Some(&one.spec.as_ref()?.selector)
+        })
+        .await?,
     ]
     .concat())
 }
 
-async fn competing<K: Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope> + DeserializeOwned>(
+async fn competing<
+    K: Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope> + DeserializeOwned,
+>(
     cluster: &Cluster,
     set: &WorkloadRef,
     labels: &BTreeMap<String, String>,
     selector: fn(&K) -> Option<&LabelSelector>,
 ) -> Result<Vec<String>, ClusterError> {
     let all = cluster.namespaced::<K>(&set.namespace).list().await?;
-    let others = all.iter().filter(|other| other.uid() != set.uid.as_str() && selects(selector(other), labels));
-    Ok(others.map(|other| format!("{}/{}", K::KIND.to_lowercase(), other.name())).collect())
+    let others = all
+        .iter()
+        .filter(|other| other.uid() != set.uid.as_str() && selects(selector(other), labels));
+    Ok(others
+        .map(|other| format!("{}/{}", K::KIND.to_lowercase(), other.name()))
+        .collect())
 }
 
 /// Does the next part of a stage. A dry run validates the deletion and the creation.
@@ -77,11 +102,17 @@ pub(super) async fn advance(
     planned: &Recreation,
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
-    let recreator = Recreator { cluster, set, run, planned };
+    let recreator = Recreator {
+        cluster,
+        set,
+        run,
+        planned,
+    };
     match (stage, mode) {
-        (RecreateStage::Replace, RequestMode::DryRun) => {
-            recreator.validate(&statefulset::read(cluster, set).await?).await.map(|()| StageProgress::Done)
-        }
+        (RecreateStage::Replace, RequestMode::DryRun) => recreator
+            .validate(&statefulset::read(cluster, set).await?)
+            .await
+            .map(|()| StageProgress::Done),
         (_, RequestMode::DryRun) => Ok(StageProgress::Done),
         (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
         (RecreateStage::Replace, _) => recreator.replace().await,
@@ -111,30 +142,47 @@ impl Recreator<'_> {
 
     async fn revision(&self) -> Result<Stored<ControllerRevision>, ClusterError> {
         let revision = &self.planned.revision;
-        self.cluster.namespaced(&self.set.namespace).get_same(&revision.name, &revision.uid).await
+        self.cluster
+            .namespaced(&self.set.namespace)
+            .get_same(&revision.name, &revision.uid)
+            .await
     }
 
     /// The names of the pods, whether they are orphaned or not.
     async fn pod_names(&self) -> Result<Vec<String>, ClusterError> {
         let pods = self.cluster.namespaced::<Pod>(&self.set.namespace);
-        let pods = pods.list_labelled(REVISION_LABEL, &self.planned.revision.name).await?;
+        let pods = pods
+            .list_labelled(REVISION_LABEL, &self.planned.revision.name)
+            .await?;
         Ok(pods.iter().map(|pod| pod.name().to_owned()).collect())
     }
 
-    /// The deletion orphans the PVCs too, but a controller with an outdated cache could make the deleted StatefulSet their owner again.
+    /// The deletion orphans the PVCs too, but a controller with an outdated cache could make the
+    /// deleted StatefulSet their owner again.
     async fn retain_claims(&self) -> Result<StageProgress, ClusterError> {
         let found = statefulset::read(self.cluster, self.set).await?;
         if found.deletes_pvcs() {
             let metadata = json!({"annotations": {RECREATED_BY: self.run}});
             self.sets()
-                .patch_unchanged(&found, json!({"metadata": metadata, "spec": {POLICY: {"whenDeleted": "Retain"}}}))
+                .patch_unchanged(
+                    &found,
+                    json!({"metadata": metadata, "spec": {POLICY: {"whenDeleted": "Retain"}}}),
+                )
                 .await?;
         }
-        let claims = self.cluster.namespaced::<PersistentVolumeClaim>(&self.set.namespace).list().await?;
+        let claims = self
+            .cluster
+            .namespaced::<PersistentVolumeClaim>(&self.set.namespace)
+            .list()
+            .await?;
         let pods = self.pod_names().await?;
-        let owned = claims.iter().filter(|claim| claim.is_owned_by(&self.set.uid));
+        let owned = claims
+            .iter()
+            .filter(|claim| claim.is_owned_by(&self.set.uid));
         // The controller does not update orphaned PVCs.
-        let mounted = owned.map(Stored::name).find(|name| pods.iter().any(|pod| name.ends_with(pod)));
+        let mounted = owned
+            .map(Stored::name)
+            .find(|name| pods.iter().any(|pod| name.ends_with(pod)));
         Ok(mounted.map_or(StageProgress::Done, |name| {
             StageProgress::Waiting(format!("the StatefulSet still owns pvc/{name}"))
         }))
@@ -142,7 +190,10 @@ impl Recreator<'_> {
 
     async fn replace(&self) -> Result<StageProgress, ClusterError> {
         let mut found = self.sets().find(self.set.name.as_str()).await?;
-        if let Some(old) = found.as_ref().filter(|found| self.is_old(found) && !found.is_terminating()) {
+        if let Some(old) = found
+            .as_ref()
+            .filter(|found| self.is_old(found) && !found.is_terminating())
+        {
             self.require_unchanged(old).await?;
             self.validate(old).await?;
             self.orphan(old, RequestMode::Apply).await?;
@@ -154,7 +205,9 @@ impl Recreator<'_> {
                 return Ok(StageProgress::Done);
             }
             if started.elapsed() > ORPHAN_TIME {
-                return Ok(StageProgress::Waiting("the garbage collector has not orphaned the pods yet".to_owned()));
+                return Ok(StageProgress::Waiting(
+                    "the garbage collector has not orphaned the pods yet".to_owned(),
+                ));
             }
             last = Some(old);
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -164,11 +217,19 @@ impl Recreator<'_> {
             Some(old) => old.json().clone(),
             None => self.stored_manifest().await?,
         };
-        match self.create(&with_volume(&old, &self.planned.volume), RequestMode::Apply).await {
+        match self
+            .create(&with_volume(&old, &self.planned.volume), RequestMode::Apply)
+            .await
+        {
             // The quota counts the deleted object for a moment.
-            Err(error) if error.is_quota_exceeded() => return Ok(StageProgress::Waiting(error.to_string())),
-            // A controller with the old template is better than none. The end of the resize reports that.
-            Err(error) if !error.is_outcome_unknown() => self.create(&old, RequestMode::Apply).await?,
+            Err(error) if error.is_quota_exceeded() => {
+                return Ok(StageProgress::Waiting(error.to_string()));
+            }
+            // A controller with the old template is better than none. The end of the resize reports
+            // that.
+            Err(error) if !error.is_outcome_unknown() => {
+                self.create(&old, RequestMode::Apply).await?
+            }
             created => created?,
         }
         Ok(StageProgress::Done)
@@ -189,34 +250,60 @@ impl Recreator<'_> {
             && !old.deletes_pvcs()
             && old.finalizers().is_empty()
             && old.pods() <= old.replicas();
-        if is_unchanged { Ok(()) } else { Err(self.conflict("was changed by another user or controller")) }
+        if is_unchanged {
+            Ok(())
+        } else {
+            Err(self.conflict("was changed by another user or controller"))
+        }
     }
 
     async fn validate(&self, old: &Stored<StatefulSet>) -> Result<(), ClusterError> {
         self.orphan(old, RequestMode::DryRun).await?;
-        match self.create(&with_volume(old.json(), &self.planned.volume), RequestMode::DryRun).await {
+        match self
+            .create(
+                &with_volume(old.json(), &self.planned.volume),
+                RequestMode::DryRun,
+            )
+            .await
+        {
             Err(error) if error.is_quota_exceeded() => Ok(()),
             validated => validated,
         }
     }
 
-    async fn orphan(&self, old: &Stored<StatefulSet>, mode: RequestMode) -> Result<(), ClusterError> {
+    async fn orphan(
+        &self,
+        old: &Stored<StatefulSet>,
+        mode: RequestMode,
+    ) -> Result<(), ClusterError> {
         let mut options = json!({"propagationPolicy": "Orphan"});
         if mode == RequestMode::Apply {
             options["preconditions"] = json!({"resourceVersion": old.version()});
         }
-        self.sets().with_mode(mode).delete_with(self.set.name.as_str(), self.set.uid.as_str(), options).await
+        self.sets()
+            .with_mode(mode)
+            .delete_with(self.set.name.as_str(), self.set.uid.as_str(), options)
+            .await
     }
 
-    /// Creates the StatefulSet, unless it exists. With `OnDelete`, nothing restarts if a webhook changes its pod template.
+    /// Creates the StatefulSet, unless it exists. With `OnDelete`, nothing restarts if a webhook
+    /// changes its pod template.
     async fn create(&self, like: &Value, mode: RequestMode) -> Result<(), ClusterError> {
-        let metadata = pick(&like["metadata"], &["labels", "annotations", "ownerReferences"]);
-        let mut new =
-            json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": like["spec"]});
+        let metadata = pick(
+            &like["metadata"],
+            &["labels", "annotations", "ownerReferences"],
+        );
+        let mut new = json!({
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "metadata": metadata,
+            "spec": like["spec"],
+        });
         new["metadata"]["name"] = json!(self.set.name);
         new["metadata"]["annotations"][RECREATED_BY] = json!(self.run);
         if !is_on_delete(like) {
-            new["metadata"]["annotations"][STRATEGY_ANNOTATION] = json!(like["spec"]["updateStrategy"].to_string());
+            new["metadata"]["annotations"][STRATEGY_ANNOTATION] =
+                json!(like["spec"]["updateStrategy"].to_string());
             new["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
         }
         match self.sets().with_mode(mode).create(&new).await {
@@ -225,17 +312,22 @@ impl Recreator<'_> {
         }
     }
 
-    /// Assembles the deleted StatefulSet. The journal may be forged, so it must fit the orphaned revision and pods.
+    /// Assembles the deleted StatefulSet. The journal may be forged, so it must fit the orphaned
+    /// revision and pods.
     async fn stored_manifest(&self) -> Result<Value, ClusterError> {
         let (revision, spec) = (self.revision().await?, &self.planned.manifest["spec"]);
         let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
         let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
         let is_kept = |pod: &String| {
-            let ordinal = pod.strip_prefix(&format!("{}-", self.set.name)).and_then(parse_ordinal);
+            let ordinal = pod
+                .strip_prefix(&format!("{}-", self.set.name))
+                .and_then(parse_ordinal);
             ordinal.is_some_and(|ordinal| ordinals.contains(&ordinal.into()))
         };
         if !revision.owners().is_empty() || !self.pod_names().await?.iter().all(is_kept) {
-            return Err(self.conflict("in the journal does not match the orphaned pods: apply its own manifest"));
+            return Err(self.conflict(
+                "in the journal does not match the orphaned pods: apply its own manifest",
+            ));
         }
         Ok(with_pod_template(&self.planned.manifest, &revision))
     }
@@ -244,15 +336,20 @@ impl Recreator<'_> {
         let found = self.sets().get(self.set.name.as_str()).await?;
         // It is restored already, or another user or controller has created it.
         if found.annotation(RECREATED_BY) != Some(&self.run.0) {
-            let (now, before) =
-                (i64::from(found.replicas()), self.planned.manifest["spec"]["replicas"].as_i64().unwrap_or(1));
+            let (now, before) = (
+                i64::from(found.replicas()),
+                self.planned.manifest["spec"]["replicas"]
+                    .as_i64()
+                    .unwrap_or(1),
+            );
             if now < before && !self.is_old(&found) {
                 let command = kubectl(
                     "scale statefulset {} --replicas {} -n {}",
                     &[&self.set.name, &before, &self.set.namespace],
                 );
                 return Err(self.conflict(&format!(
-                    "was scaled from {before} to {now} by another user or controller: run `{command}`"
+                    "was scaled from {before} to {now} by another user or controller: run \
+                     `{command}`"
                 )));
             }
             return Ok(StageProgress::Done);
@@ -272,10 +369,16 @@ impl Recreator<'_> {
             patch["metadata"]["annotations"][STRATEGY_ANNOTATION] = Value::Null;
         }
         let found = self.sets().patch_unchanged(&found, patch).await?;
-        // Last: this program would manage any field that it changed afterwards, and server-side apply would conflict with it.
-        let metadata =
-            json!({"annotations": {RECREATED_BY: null}, "managedFields": managers(old, found.json(), stays_held)});
-        self.sets().patch_unchanged(&found, json!({"metadata": metadata})).await.map(|_| StageProgress::Done)
+        // Last: this program would manage any field that it changed afterwards, and server-side
+        // apply would conflict with it.
+        let metadata = json!({
+            "annotations": {RECREATED_BY: null},
+            "managedFields": managers(old, found.json(), stays_held),
+        });
+        self.sets()
+            .patch_unchanged(&found, json!({"metadata": metadata}))
+            .await
+            .map(|_| StageProgress::Done)
     }
 }
 
@@ -286,11 +389,15 @@ fn is_on_delete(manifest: &Value) -> bool {
 /// The field managers of the old StatefulSet, and the others that have written the new one.
 fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
     let key = |entry: &Value| pick(entry, &["manager", "operation", "subresource"]);
-    let mut entries: Vec<Value> = elements(&old["metadata"]["managedFields"]).cloned().collect();
+    let mut entries: Vec<Value> = elements(&old["metadata"]["managedFields"])
+        .cloned()
+        .collect();
     for entry in entries.iter_mut().filter(|_| stays_held) {
         remove(entry, "/fieldsV1/f:spec", "f:updateStrategy");
     }
-    for entry in elements(&new["metadata"]["managedFields"]).filter(|entry| entry["manager"] != MANAGER) {
+    for entry in
+        elements(&new["metadata"]["managedFields"]).filter(|entry| entry["manager"] != MANAGER)
+    {
         entries.retain(|old| key(old) != key(entry) || entry["operation"] != "Apply");
         if entries.iter().all(|old| key(old) != key(entry)) {
             entries.push(entry.clone());
@@ -301,16 +408,26 @@ fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
 
 /// Parses an annotation in which a tool such as kubectl keeps the manifest that it has applied.
 fn embedded_manifest(annotation: Option<&str>) -> Option<Value> {
-    serde_json::from_str(annotation?).ok().filter(|manifest: &Value| manifest["spec"].is_object())
+    serde_json::from_str(annotation?)
+        .ok()
+        .filter(|manifest: &Value| manifest["spec"].is_object())
 }
 
-/// The manifest for a journal. An annotation is `true` if the revision has the same value, and an object if it is a manifest itself.
+/// The manifest for a journal. An annotation is `true` if the revision has the same value, and an
+/// object if it is a manifest itself.
 fn without_pod_template(set: &Stored<StatefulSet>, revision: &Stored<ControllerRevision>) -> Value {
     let set = set.json();
-    let metadata = pick(&set["metadata"], &["labels", "annotations", "ownerReferences", "managedFields"]);
+    let metadata = pick(
+        &set["metadata"],
+        &["labels", "annotations", "ownerReferences", "managedFields"],
+    );
     let mut manifest = json!({"metadata": metadata, "spec": set["spec"]});
     remove(&mut manifest, "/spec", "template");
-    for (key, value) in manifest["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
+    for (key, value) in manifest["metadata"]["annotations"]
+        .as_object_mut()
+        .into_iter()
+        .flatten()
+    {
         if revision.annotation(key) == value.as_str() {
             *value = json!(true);
         } else if let Some(mut embedded) = embedded_manifest(value.as_str()) {
@@ -325,22 +442,33 @@ fn without_pod_template(set: &Stored<StatefulSet>, revision: &Stored<ControllerR
 fn with_pod_template(manifest: &Value, revision: &Stored<ControllerRevision>) -> Value {
     let mut set = manifest.clone();
     set["spec"]["template"] = template_of(revision).unwrap_or_default();
-    for (key, value) in set["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
+    for (key, value) in set["metadata"]["annotations"]
+        .as_object_mut()
+        .into_iter()
+        .flatten()
+    {
         let copy = revision.annotation(key);
         if value.is_boolean() {
             *value = json!(copy);
         } else if let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
-            spec.extend(pick(&embedded_manifest(copy).unwrap_or_default()["spec"], &["template"]));
+            spec.extend(pick(
+                &embedded_manifest(copy).unwrap_or_default()["spec"],
+                &["template"],
+            ));
             *value = json!(value.to_string());
         }
     }
     set
 }
 
-/// A StatefulSet with the new size and class, also in the manifest that `kubectl apply` compares with.
+/// A StatefulSet with the new size and class, also in the manifest that `kubectl apply` compares
+/// with.
 fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
     let mut set = set.clone();
-    let templates = set["spec"]["volumeClaimTemplates"].as_array_mut().into_iter().flatten();
+    let templates = set["spec"]["volumeClaimTemplates"]
+        .as_array_mut()
+        .into_iter()
+        .flatten();
     for template in templates.filter(|template| template["metadata"]["name"] == volume.template) {
         if let Some(bytes) = volume.bytes {
             template["spec"]["resources"]["requests"]["storage"] = json!(quantity(bytes));
@@ -349,18 +477,25 @@ fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
             set_class(template, class);
         }
     }
-    if let Some(applied) = embedded_manifest(set["metadata"]["annotations"][LAST_APPLIED].as_str()) {
-        set["metadata"]["annotations"][LAST_APPLIED] = json!(with_volume(&applied, volume).to_string());
+    if let Some(applied) = embedded_manifest(set["metadata"]["annotations"][LAST_APPLIED].as_str())
+    {
+        set["metadata"]["annotations"][LAST_APPLIED] =
+            json!(with_volume(&applied, volume).to_string());
     }
     set
 }
 
-/// Gives the manifest of a PVC another StorageClass, and removes the settings that belong to the old one.
+/// Gives the manifest of a PVC another StorageClass, and removes the settings that belong to the
+/// old one.
 pub(super) fn set_class(claim: &mut Value, class: &str) {
     if claim["spec"]["storageClassName"] != class {
         claim["spec"]["storageClassName"] = json!(class);
         remove(claim, "/spec", "selector");
         remove(claim, "/spec", "volumeAttributesClassName");
-        remove(claim, "/metadata/annotations", "volume.beta.kubernetes.io/storage-class");
+        remove(
+            claim,
+            "/metadata/annotations",
+            "volume.beta.kubernetes.io/storage-class",
+        );
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition, PodSpec, ResourceQuota, ResourceRequirements,
+    Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition, PodSpec, ResourceQuota,
+    ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
@@ -28,11 +29,22 @@ pub(in crate::execute) async fn advance(
     let set = &plan.workload;
     match effect {
         ResizeEffect::Claims { claims, bytes } => {
-            let api = cluster.namespaced::<PersistentVolumeClaim>(&set.namespace).with_mode(mode);
+            let api = cluster
+                .namespaced::<PersistentVolumeClaim>(&set.namespace)
+                .with_mode(mode);
             for claim in claims {
-                if api.get_same(&claim.name, &claim.uid).await?.requested_bytes() != Some(*bytes) {
+                if api
+                    .get_same(&claim.name, &claim.uid)
+                    .await?
+                    .requested_bytes()
+                    != Some(*bytes)
+                {
                     let spec = json!({"resources": {"requests": {"storage": quantity(*bytes)}}});
-                    api.patch(&claim.name, &json!({"metadata": {"uid": claim.uid}, "spec": spec})).await?;
+                    api.patch(
+                        &claim.name,
+                        &json!({"metadata": {"uid": claim.uid}, "spec": spec}),
+                    )
+                    .await?;
                 }
             }
             Ok(StageProgress::Done)
@@ -40,28 +52,51 @@ pub(in crate::execute) async fn advance(
         ResizeEffect::Recreate(stage, planned) => {
             recreate::advance(cluster, (set, plan.original_run()), *stage, planned, mode).await
         }
-        ResizeEffect::Pod { member, container, to } => {
+        ResizeEffect::Pod {
+            member,
+            container,
+            to,
+        } => {
             let pod = pods(cluster, set).find(member.as_str()).await?;
             // The step for the template resizes a pod that is created later.
-            let Some(pod) = pod.filter(|pod| is_member(set, pod)) else { return Ok(StageProgress::Done) };
+            let Some(pod) = pod.filter(|pod| is_member(set, pod)) else {
+                return Ok(StageProgress::Done);
+            };
             resize_pod(cluster, set, &pod, container, to, mode).await
         }
-        ResizeEffect::PodTemplate { container, from, to } => {
-            resize_template(cluster, set, container, (from, to), mode).await
-        }
+        ResizeEffect::PodTemplate {
+            container,
+            from,
+            to,
+        } => resize_template(cluster, set, container, (from, to), mode).await,
     }
 }
 
 /// Reads the limits of a namespace for the sum of its PVCs.
-pub(crate) async fn storage_quotas(cluster: &Cluster, namespace: &Namespace) -> Result<Vec<Quota>, ClusterError> {
+pub(crate) async fn storage_quotas(
+    cluster: &Cluster,
+    namespace: &Namespace,
+) -> Result<Vec<Quota>, ClusterError> {
     let mut quotas = Vec::new();
-    for quota in cluster.namespaced::<ResourceQuota>(namespace).list().await? {
-        let Some(status) = &quota.status else { continue };
+    for quota in cluster
+        .namespaced::<ResourceQuota>(namespace)
+        .list()
+        .await?
+    {
+        let Some(status) = &quota.status else {
+            continue;
+        };
         let read = |(key, hard): (&String, &Quantity)| {
-            let class = key.strip_suffix("requests.storage")?.strip_suffix(".storageclass.storage.k8s.io/");
+            let class = key
+                .strip_suffix("requests.storage")?
+                .strip_suffix(".storageclass.storage.k8s.io/");
             let used = parse_bytes(&status.used.as_ref()?.get(key)?.0)?;
             let free_bytes = parse_bytes(&hard.0)?.saturating_sub(used);
-            Some(Quota { name: quota.name().to_owned(), class: class.map(str::to_owned), free_bytes })
+            Some(Quota {
+                name: quota.name().to_owned(),
+                class: class.map(str::to_owned),
+                free_bytes,
+            })
         };
         quotas.extend(status.hard.iter().flatten().filter_map(read));
     }
@@ -74,14 +109,29 @@ pub(crate) async fn container_sizes(
     set: &WorkloadRef,
     name: &ContainerName,
 ) -> Result<ContainerSizes, ClusterError> {
-    let (found, mut pods, mut restarts_for) = (statefulset::read(cluster, set).await?, BTreeMap::new(), Vec::new());
+    let (found, mut pods, mut restarts_for) = (
+        statefulset::read(cluster, set).await?,
+        BTreeMap::new(),
+        Vec::new(),
+    );
     for pod in member_pods(cluster, set).await? {
         let container = container(pod.spec.as_ref(), name)?;
-        pods.insert(PodName::from(pod.name()), resources(container.resources.as_ref()));
-        let policies = container.resize_policy.iter().flatten().filter(|one| one.restart_policy != "NotRequired");
+        pods.insert(
+            PodName::from(pod.name()),
+            resources(container.resources.as_ref()),
+        );
+        let policies = container
+            .resize_policy
+            .iter()
+            .flatten()
+            .filter(|one| one.restart_policy != "NotRequired");
         restarts_for.extend(policies.map(|policy| policy.resource_name.clone()));
     }
-    Ok(ContainerSizes { template: template_resources(&found, name)?, pods, restarts_for })
+    Ok(ContainerSizes {
+        template: template_resources(&found, name)?,
+        pods,
+        restarts_for,
+    })
 }
 
 async fn resize_pod(
@@ -93,27 +143,53 @@ async fn resize_pod(
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
     let member = pod.name();
-    let waiting = |why: &str| Ok(StageProgress::Waiting(format!("{member} is not resized yet: {why}")));
-    if !has(&resources(container(pod.spec.as_ref(), name)?.resources.as_ref()), to) {
+    let waiting = |why: &str| {
+        Ok(StageProgress::Waiting(format!(
+            "{member} is not resized yet: {why}"
+        )))
+    };
+    if !has(
+        &resources(container(pod.spec.as_ref(), name)?.resources.as_ref()),
+        to,
+    ) {
         let patch = resources_patch(pod.json(), "", name, to);
-        pods(cluster, set).with_mode(mode).patch_json(&format!("{member}/resize"), &patch).await?;
-        return if mode == RequestMode::Apply { waiting("requested") } else { Ok(StageProgress::Done) };
+        pods(cluster, set)
+            .with_mode(mode)
+            .patch_json(&format!("{member}/resize"), &patch)
+            .await?;
+        return if mode == RequestMode::Apply {
+            waiting("requested")
+        } else {
+            Ok(StageProgress::Done)
+        };
     }
-    let mut statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    let mut statuses = pod
+        .status
+        .iter()
+        .flat_map(|status| status.container_statuses.iter().flatten());
     let status = statuses.find(|status| status.name == name.as_str());
     // A container that does not run gets the new values when it starts.
     let is_resized = |status: &ContainerStatus| {
-        status.state.as_ref().is_none_or(|state| state.running.is_none())
+        status
+            .state
+            .as_ref()
+            .is_none_or(|state| state.running.is_none())
             || has(&resources(status.resources.as_ref()), to)
     };
-    let condition = pod.conditions().iter().find(|one| one.type_.starts_with("PodResize"));
+    let condition = pod
+        .conditions()
+        .iter()
+        .find(|one| one.type_.starts_with("PodResize"));
     let message = condition.and_then(|one| one.message.as_deref());
     // The condition of an earlier request stays until the kubelet has seen this one.
     let is_current = |one: &PodCondition| one.observed_generation == pod.metadata.generation;
     match condition {
         None if status.is_none_or(is_resized) => Ok(StageProgress::Done),
         Some(one) if one.reason.as_deref() == Some("Infeasible") && is_current(one) => {
-            Err(ClusterError::Conflict(format!("{member} cannot be resized: {}", message.unwrap_or_default())))
+            Err(ClusterError::Conflict(format!(
+                "{member} cannot be resized: {}",
+                message.unwrap_or_default()
+            )))
         }
         _ => waiting(message.unwrap_or("its kubelet has not reported the new values")),
     }
@@ -126,14 +202,26 @@ async fn resize_template(
     (from, to): (&Resources, &Resources),
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
-    let (sets, found) = (statefulset::api(cluster, set).with_mode(mode), statefulset::read(cluster, set).await?);
-    let changed = || ClusterError::Conflict(format!("another user or controller changed statefulset/{}", set.name));
+    let (sets, found) = (
+        statefulset::api(cluster, set).with_mode(mode),
+        statefulset::read(cluster, set).await?,
+    );
+    let changed = || {
+        ClusterError::Conflict(format!(
+            "another user or controller changed statefulset/{}",
+            set.name
+        ))
+    };
     let current = template_resources(&found, name)?;
     if !has(&current, to) {
         if !has(&current, from) || mode == RequestMode::Apply && !found.is_on_delete() {
             return Err(changed());
         }
-        sets.patch_json(found.name(), &resources_patch(found.json(), "/spec/template", name, to)).await?;
+        sets.patch_json(
+            found.name(),
+            &resources_patch(found.json(), "/spec/template", name, to),
+        )
+        .await?;
     }
     if mode == RequestMode::DryRun {
         return Ok(StageProgress::Done);
@@ -145,17 +233,36 @@ async fn resize_template(
     }
     // Otherwise the next server-side apply with other values would conflict with this program.
     let mut managed_fields = found.json()["metadata"]["managedFields"].clone();
-    let mut own = managed_fields.as_array_mut().into_iter().flatten().filter(|entry| entry["manager"] == MANAGER);
+    let mut own = managed_fields
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter(|entry| entry["manager"] == MANAGER);
     if own.any(|entry| remove(entry, "/fieldsV1/f:spec", "f:template").is_some()) {
-        sets.patch_unchanged(&found, json!({"metadata": {"managedFields": managed_fields}})).await?;
+        sets.patch_unchanged(
+            &found,
+            json!({"metadata": {"managedFields": managed_fields}}),
+        )
+        .await?;
     }
-    let (revision, revisions) = (found.update_revision(), rollout::revisions(cluster, set).await?);
+    let (revision, revisions) = (
+        found.update_revision(),
+        rollout::revisions(cluster, set).await?,
+    );
     let resized = |revision: &str| {
-        let mut template = revisions.iter().find(|one| one.name == revision)?.template.clone();
+        let mut template = revisions
+            .iter()
+            .find(|one| one.name == revision)?
+            .template
+            .clone();
         set_resources(&mut template["spec"]["containers"], name, to);
         Some(template)
     };
-    for pod in member_pods(cluster, set).await?.iter().filter(|pod| pod.label(REVISION_LABEL) != Some(revision)) {
+    for pod in member_pods(cluster, set)
+        .await?
+        .iter()
+        .filter(|pod| pod.label(REVISION_LABEL) != Some(revision))
+    {
         // The controller compares only this label, so it must not hide any other change.
         pod.label(REVISION_LABEL)
             .and_then(resized)
@@ -172,54 +279,103 @@ fn pods<'c>(cluster: &'c Cluster, set: &WorkloadRef) -> Api<'c, Pod> {
     cluster.namespaced(&set.namespace)
 }
 
-async fn member_pods(cluster: &Cluster, set: &WorkloadRef) -> Result<Vec<Stored<Pod>>, ClusterError> {
-    Ok(pods(cluster, set).list().await?.into_iter().filter(|pod| is_member(set, pod)).collect())
+async fn member_pods(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+) -> Result<Vec<Stored<Pod>>, ClusterError> {
+    Ok(pods(cluster, set)
+        .list()
+        .await?
+        .into_iter()
+        .filter(|pod| is_member(set, pod))
+        .collect())
 }
 
 fn is_member(set: &WorkloadRef, pod: &Stored<Pod>) -> bool {
     !pod.is_terminating()
-        && pod.owners().iter().any(|owner| owner.uid == set.uid.as_str() && owner.controller == Some(true))
+        && pod
+            .owners()
+            .iter()
+            .any(|owner| owner.uid == set.uid.as_str() && owner.controller == Some(true))
 }
 
-fn container<'p>(spec: Option<&'p PodSpec>, name: &ContainerName) -> Result<&'p Container, ClusterError> {
-    let found = spec.and_then(|spec| spec.containers.iter().find(|container| container.name == name.as_str()));
+fn container<'p>(
+    spec: Option<&'p PodSpec>,
+    name: &ContainerName,
+) -> Result<&'p Container, ClusterError> {
+    let found = spec.and_then(|spec| {
+        spec.containers
+            .iter()
+            .find(|container| container.name == name.as_str())
+    });
     found.ok_or_else(|| ClusterError::Conflict(format!("the pod template has no container {name}")))
 }
 
 fn template_resources(set: &StatefulSet, name: &ContainerName) -> Result<Resources, ClusterError> {
-    let template = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
+    let template = set
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.template.spec.as_ref());
     Ok(resources(container(template, name)?.resources.as_ref()))
 }
 
 /// The values of a container or its status. A request defaults to the limit.
 fn resources(found: Option<&ResourceRequirements>) -> Resources {
-    let ResourceRequirements { requests, limits, .. } = found.cloned().unwrap_or_default();
-    let [requests, limits] =
-        [requests, limits].map(|values| values.into_iter().flatten().map(|(name, Quantity(value))| (name, value)));
+    let ResourceRequirements {
+        requests, limits, ..
+    } = found.cloned().unwrap_or_default();
+    let [requests, limits] = [requests, limits].map(|values| {
+        values
+            .into_iter()
+            .flatten()
+            .map(|(name, Quantity(value))| (name, value))
+    });
     let limits: BTreeMap<_, _> = limits.collect();
-    Resources { requests: limits.clone().into_iter().chain(requests).collect(), limits }
+    Resources {
+        requests: limits.clone().into_iter().chain(requests).collect(),
+        limits,
+    }
 }
 
 fn has(found: &Resources, expected: &Resources) -> bool {
-    [(&found.requests, &expected.requests), (&found.limits, &expected.limits)].iter().all(|(found, expected)| {
-        expected.iter().all(|(name, value)| found.get(name).is_some_and(|found| is_same_quantity(found, value)))
+    [
+        (&found.requests, &expected.requests),
+        (&found.limits, &expected.limits),
+    ]
+    .iter()
+    .all(|(found, expected)| {
+        expected.iter().all(|(name, value)| {
+            found
+                .get(name)
+                .is_some_and(|found| is_same_quantity(found, value))
+        })
     })
 }
 
 fn set_resources(containers: &mut Value, name: &ContainerName, to: &Resources) {
-    for container in containers.as_array_mut().into_iter().flatten().filter(|one| one["name"] == name.as_str()) {
-        to.entries().for_each(|(field, name, value)| container["resources"][field][name] = json!(value));
+    for container in containers
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter(|one| one["name"] == name.as_str())
+    {
+        to.entries()
+            .for_each(|(field, name, value)| container["resources"][field][name] = json!(value));
     }
 }
 
-/// The JSON patch for this version of an object, which has a pod or its template at `root`. It replaces all containers, so they are copied
-/// as JSON.
+/// The JSON patch for this version of an object, which has a pod or its template at `root`. It
+/// replaces all containers, so they are copied as JSON.
 fn resources_patch(object: &Value, root: &str, name: &ContainerName, to: &Resources) -> Value {
     let path = format!("{root}/spec/containers");
     let mut containers = object.pointer(&path).cloned().unwrap_or_default();
     set_resources(&mut containers, name, to);
     json!([
-        {"op": "replace", "path": "/metadata/resourceVersion", "value": object["metadata"]["resourceVersion"]},
+        {
+            "op": "replace",
+            "path": "/metadata/resourceVersion",
+            "value": object["metadata"]["resourceVersion"],
+        },
         {"op": "replace", "path": path, "value": containers},
     ])
 }

@@ -1,4 +1,5 @@
-//! Routes clients to another member: by the selector of a Service, by a label of the pods, or by the addresses of a Service without selector.
+//! Routes clients to another member: by the selector of a Service, by a label of the pods, or by
+//! the addresses of a Service without selector.
 
 use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
@@ -11,8 +12,8 @@ use crate::cluster::{Api, Cluster, ClusterError, RequestMode};
 use crate::model::{AddressList, AddressListKind, Namespace, WRITES_ANNOTATION};
 use crate::plan::{EndpointTarget, ObjectRef};
 
-/// Changes one label in the selector of a Service, if it selects a member of the same StatefulSet: `kubectl apply` resets the selector to
-/// the member in the manifest.
+/// Changes one label in the selector of a Service, if it selects a member of the same StatefulSet:
+/// `kubectl apply` resets the selector to the member in the manifest.
 pub(in crate::execute) async fn set_selector(
     cluster: &Cluster,
     namespace: &Namespace,
@@ -23,15 +24,26 @@ pub(in crate::execute) async fn set_selector(
 ) -> Result<(), ClusterError> {
     let services = cluster.namespaced::<Service>(namespace).with_mode(mode);
     let found = services.get_same(&service.name, &service.uid).await?;
-    let selected = found.spec.as_ref().and_then(|spec| spec.selector.as_ref()?.get(key)).map(String::as_str);
+    let selected = found
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.selector.as_ref()?.get(key))
+        .map(String::as_str);
     if selected == Some(to) {
         return Ok(());
     }
     let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
     if selected.is_none_or(|selected| ![set(from), set(to)].contains(&set(selected))) {
-        return Err(changed_error(&format!("{key} of services/{}", service.name), selected, Some(from)));
+        return Err(changed_error(
+            &format!("{key} of services/{}", service.name),
+            selected,
+            Some(from),
+        ));
     }
-    let patch = json!({"metadata": {"annotations": {WRITES_ANNOTATION: "true"}}, "spec": {"selector": {key: to}}});
+    let patch = json!({
+        "metadata": {"annotations": {WRITES_ANNOTATION: "true"}},
+        "spec": {"selector": {key: to}},
+    });
     services.patch_unchanged(&found, patch).await.map(drop)
 }
 
@@ -48,17 +60,24 @@ pub(in crate::execute) async fn set_label(
     let found = pods.get_same(&pod.name, &pod.uid).await?;
     match found.label(key) {
         value if value == to => Ok(()),
-        value if value == from => {
-            pods.patch_unchanged(&found, json!({"metadata": {"labels": {key: to}}})).await.map(drop)
-        }
-        value => Err(changed_error(&format!("{key} of pods/{}", pod.name), value, from)),
+        value if value == from => pods
+            .patch_unchanged(&found, json!({"metadata": {"labels": {key: to}}}))
+            .await
+            .map(drop),
+        value => Err(changed_error(
+            &format!("{key} of pods/{}", pod.name),
+            value,
+            from,
+        )),
     }
 }
 
 fn changed_error(label: &str, found: Option<&str>, planned: Option<&str>) -> ClusterError {
-    let [found, planned] =
-        [found, planned].map(|value| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\"")));
-    ClusterError::Conflict(format!("{label} is {found}, not {planned}: another user or controller changed it"))
+    let [found, planned] = [found, planned]
+        .map(|value| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\"")));
+    ClusterError::Conflict(format!(
+        "{label} is {found}, not {planned}: another user or controller changed it"
+    ))
 }
 
 /// Replaces the first listed address of `from` by that of `to`.
@@ -71,10 +90,22 @@ pub(in crate::execute) async fn replace_endpoint(
 ) -> Result<(), ClusterError> {
     match list.kind {
         AddressListKind::Endpoints => {
-            replace_in(cluster.namespaced::<Endpoints>(namespace).with_mode(mode), list, targets).await
+            replace_in(
+                cluster.namespaced::<Endpoints>(namespace).with_mode(mode),
+                list,
+                targets,
+            )
+            .await
         }
         AddressListKind::EndpointSlice => {
-            replace_in(cluster.namespaced::<EndpointSlice>(namespace).with_mode(mode), list, targets).await
+            replace_in(
+                cluster
+                    .namespaced::<EndpointSlice>(namespace)
+                    .with_mode(mode),
+                list,
+                targets,
+            )
+            .await
         }
     }
 }
@@ -86,14 +117,18 @@ async fn replace_in<K: Metadata<Ty = ObjectMeta> + DeserializeOwned>(
 ) -> Result<(), ClusterError> {
     let found = lists.get_same(&list.name, &list.uid).await?;
     // Replacing `to` by itself makes a repetition harmless.
-    let changes = from.iter().chain([&to]).find_map(|from| replace_address_patch(found.json(), list.kind, from, to));
-    let changes =
-        changes.ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists the planned address")))?;
+    let changes = from
+        .iter()
+        .chain([&to])
+        .find_map(|from| replace_address_patch(found.json(), list.kind, from, to));
+    let changes = changes.ok_or_else(|| {
+        ClusterError::Conflict(format!("{list} no longer lists the planned address"))
+    })?;
     lists.patch_json(&list.name, &changes).await.map(drop)
 }
 
-/// The JSON patch that replaces one address by another; `None` if the old one is not listed. It searches the JSON, because a
-/// JSON patch consists of its paths.
+/// The JSON patch that replaces one address by another; `None` if the old one is not listed. It
+/// searches the JSON, because a JSON patch consists of its paths.
 fn replace_address_patch(
     object: &Value,
     kind: AddressListKind,
@@ -101,17 +136,23 @@ fn replace_address_patch(
     to: &EndpointTarget,
 ) -> Option<Value> {
     let (entry, address_path) = match kind {
-        AddressListKind::Endpoints => {
-            find_nested_path(object, "subsets", "addresses", |entry| entry["ip"] == from.address)
-                .map(|pointer| (pointer.clone(), format!("{pointer}/ip")))?
-        }
+        AddressListKind::Endpoints => find_nested_path(object, "subsets", "addresses", |entry| {
+            entry["ip"] == from.address
+        })
+        .map(|pointer| (pointer.clone(), format!("{pointer}/ip")))?,
         AddressListKind::EndpointSlice => {
-            let pointer = find_nested_path(object, "endpoints", "addresses", |address| address == &from.address)?;
+            let pointer = find_nested_path(object, "endpoints", "addresses", |address| {
+                address == &from.address
+            })?;
             (pointer.split("/addresses/").next()?.to_owned(), pointer)
         }
     };
     let mut operations = vec![
-        json!({"op": "test", "path": "/metadata/resourceVersion", "value": object.pointer("/metadata/resourceVersion")}),
+        json!({
+            "op": "test",
+            "path": "/metadata/resourceVersion",
+            "value": object.pointer("/metadata/resourceVersion"),
+        }),
         json!({"op": "test", "path": address_path, "value": from.address}),
         json!({"op": "replace", "path": address_path, "value": to.address}),
     ];
@@ -128,11 +169,20 @@ fn replace_address_patch(
 }
 
 /// The path of an element in a list that is nested in the elements of another list.
-fn find_nested_path(object: &Value, outer: &str, inner: &str, predicate: impl Fn(&Value) -> bool) -> Option<String> {
-    object[outer].as_array()?.iter().enumerate().find_map(|(at, one)| {
-        let found = one[inner].as_array()?.iter().position(&predicate)?;
-        Some(format!("/{outer}/{at}/{inner}/{found}"))
-    })
+fn find_nested_path(
+    object: &Value,
+    outer: &str,
+    inner: &str,
+    predicate: impl Fn(&Value) -> bool,
+) -> Option<String> {
+    object[outer]
+        .as_array()?
+        .iter()
+        .enumerate()
+        .find_map(|(at, one)| {
+            let found = one[inner].as_array()?.iter().position(&predicate)?;
+            Some(format!("/{outer}/{at}/{inner}/{found}"))
+        })
 }
 
 #[cfg(test)]
@@ -140,14 +190,30 @@ mod tests {
     use super::*;
 
     fn target(pod: &str, address: &str) -> EndpointTarget {
-        let pod = ObjectRef { name: pod.to_owned(), uid: format!("uid-{pod}").as_str().into() };
-        EndpointTarget { pod, address: address.to_owned(), node: "node-9".into() }
+        let pod = ObjectRef {
+            name: pod.to_owned(),
+            uid: format!("uid-{pod}").as_str().into(),
+        };
+        EndpointTarget {
+            pod,
+            address: address.to_owned(),
+            node: "node-9".into(),
+        }
     }
 
     fn operations(object: &Value, kind: AddressListKind) -> Vec<String> {
-        let changes = replace_address_patch(object, kind, &target("db-0", "10.0.0.1"), &target("db-1", "10.0.0.2"));
-        let Some(Value::Array(operations)) = changes else { return Vec::new() };
-        let line = |one: &Value| format!("{} {} {}", one["op"], one["path"], one["value"]).replace('"', "");
+        let changes = replace_address_patch(
+            object,
+            kind,
+            &target("db-0", "10.0.0.1"),
+            &target("db-1", "10.0.0.2"),
+        );
+        let Some(Value::Array(operations)) = changes else {
+            return Vec::new();
+        };
+        let line = |one: &Value| {
+            format!("{} {} {}", one["op"], one["path"], one["value"]).replace('"', "")
+        };
         operations.iter().map(line).collect()
     }
 
@@ -157,7 +223,12 @@ mod tests {
             "metadata": {"resourceVersion": "7"},
             "subsets": [
                 {"addresses": [{"ip": "10.9.9.9"}], "ports": [{"port": 1}]},
-                {"addresses": [{"ip": "10.9.9.8"}, {"ip": "10.0.0.1", "targetRef": {"kind": "Pod", "name": "db-0"}}]},
+                {
+                    "addresses": [
+                        {"ip": "10.9.9.8"},
+                        {"ip": "10.0.0.1", "targetRef": {"kind": "Pod", "name": "db-0"}},
+                    ],
+                },
             ],
         });
         assert_eq!(
@@ -171,7 +242,11 @@ mod tests {
         );
         let new = json!({
             "metadata": {"resourceVersion": "8"},
-            "endpoints": [{"addresses": ["10.0.0.1"], "nodeName": "node-1", "conditions": {"ready": true}}],
+            "endpoints": [{
+                "addresses": ["10.0.0.1"],
+                "nodeName": "node-1",
+                "conditions": {"ready": true},
+            }],
         });
         assert_eq!(
             operations(&new, AddressListKind::EndpointSlice),
@@ -187,7 +262,13 @@ mod tests {
     #[test]
     fn an_address_that_is_no_longer_listed_is_not_replaced() {
         let other = json!({"subsets": [{"addresses": [{"ip": "10.9.9.9"}]}]});
-        assert_eq!(operations(&other, AddressListKind::Endpoints), Vec::<String>::new());
-        assert_eq!(operations(&json!({"endpoints": null}), AddressListKind::EndpointSlice), Vec::<String>::new());
+        assert_eq!(
+            operations(&other, AddressListKind::Endpoints),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            operations(&json!({"endpoints": null}), AddressListKind::EndpointSlice),
+            Vec::<String>::new()
+        );
     }
 }

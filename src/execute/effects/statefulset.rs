@@ -12,8 +12,13 @@ pub(super) fn api<'c>(cluster: &'c Cluster, set: &WorkloadRef) -> Api<'c, Statef
 }
 
 /// Reads a StatefulSet, if it has the planned uid.
-pub(super) async fn read(cluster: &Cluster, set: &WorkloadRef) -> Result<Stored<StatefulSet>, ClusterError> {
-    api(cluster, set).get_same(set.name.as_str(), &set.uid).await
+pub(super) async fn read(
+    cluster: &Cluster,
+    set: &WorkloadRef,
+) -> Result<Stored<StatefulSet>, ClusterError> {
+    api(cluster, set)
+        .get_same(set.name.as_str(), &set.uid)
+        .await
 }
 
 /// Sets `spec.replicas`, if it is `from`.
@@ -26,11 +31,18 @@ pub(in crate::execute) async fn scale(
     let (sets, name) = (api(cluster, set).with_mode(mode), set.name.as_str());
     let scale = sets.scale(name).await?;
     if scale.uid() != set.uid.as_str() {
-        return Err(ClusterError::NotFound(format!("statefulset/{name} was deleted and recreated")));
+        return Err(ClusterError::NotFound(format!(
+            "statefulset/{name} was deleted and recreated"
+        )));
     }
-    let found = scale.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(0);
+    let found = scale
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.replicas)
+        .unwrap_or(0);
     if u32::try_from(found) != Ok(from) {
-        let message = format!("replicas is {found}, not {from}: another user or controller changed it");
+        let message =
+            format!("replicas is {found}, not {from}: another user or controller changed it");
         return Err(ClusterError::Conflict(message));
     }
     let patch = json!({"metadata": {"resourceVersion": scale.version()}, "spec": {"replicas": to}});
@@ -45,10 +57,15 @@ pub(in crate::execute) async fn annotate(
 ) -> Result<(), ClusterError> {
     // The server rejects the patch if the uid differs, because a uid cannot be changed.
     let patch = json!({"metadata": {"uid": set.uid, "annotations": {key: value}}});
-    api(cluster, set).with_mode(mode).patch(set.name.as_str(), &patch).await.map(drop)
+    api(cluster, set)
+        .with_mode(mode)
+        .patch(set.name.as_str(), &patch)
+        .await
+        .map(drop)
 }
 
-/// Creates an Event. Errors are ignored: the user may lack the permission, and the change itself does not depend on it.
+/// Creates an Event. Errors are ignored: the user may lack the permission, and the change itself
+/// does not depend on it.
 pub(crate) async fn record_event(
     cluster: &Cluster,
     set: &WorkloadRef,
@@ -63,7 +80,11 @@ pub(crate) async fn record_event(
         "kind": "Event",
         "metadata": {"generateName": format!("{}.", set.name)},
         "involvedObject": {
-            "apiVersion": "apps/v1", "kind": "StatefulSet", "namespace": set.namespace, "name": set.name, "uid": set.uid,
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "namespace": set.namespace,
+            "name": set.name,
+            "uid": set.uid,
         },
         "reason": reason,
         "message": message,
@@ -73,7 +94,10 @@ pub(crate) async fn record_event(
         "lastTimestamp": at,
         "count": 1,
     });
-    let _ = cluster.namespaced::<Event>(&set.namespace).create(&event).await;
+    let _ = cluster
+        .namespaced::<Event>(&set.namespace)
+        .create(&event)
+        .await;
 }
 
 /// Reads the uid of a member's pod; `None` if it does not exist.
@@ -86,9 +110,18 @@ pub(in crate::execute) async fn member_uid(
     name: &str,
 ) -> Result<Option<String>, ClusterError> {
     let workload = &plan.workload;
-    let Some(pod) = cluster.namespaced::<Pod>(&workload.namespace).find(name).await? else { return Ok(None) };
+    let Some(pod) = cluster
+        .namespaced::<Pod>(&workload.namespace)
+        .find(name)
+        .await?
+    else {
+        return Ok(None);
+    };
     if !plan.statefulsets().any(|set| pod.is_owned_by(&set.uid)) {
-        return Err(ClusterError::Conflict(format!("pod/{name} does not belong to statefulset/{}", workload.name)));
+        return Err(ClusterError::Conflict(format!(
+            "pod/{name} does not belong to statefulset/{}",
+            workload.name
+        )));
     }
     Ok(Some(pod.uid().to_owned()))
 }

@@ -35,7 +35,11 @@ impl Resource for VolumeSnapshotClass {
 
 impl VolumeSnapshotClass {
     fn is_default(&self) -> bool {
-        let annotation = self.metadata.annotations.as_ref().and_then(|all| all.get(DEFAULT_CLASS_ANNOTATION));
+        let annotation = self
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|all| all.get(DEFAULT_CLASS_ANNOTATION));
         annotation.is_some_and(|value| value == "true")
     }
 }
@@ -69,17 +73,29 @@ impl Resource for VolumeSnapshot {
 }
 
 /// Finds the `VolumeSnapshotClass` of each PVC: the default of its driver, or else the only one.
-pub(crate) async fn classes(cluster: &Cluster, claims: &[ObjectRef]) -> Result<Vec<Option<String>>, ClusterError> {
+pub(crate) async fn classes(
+    cluster: &Cluster,
+    claims: &[ObjectRef],
+) -> Result<Vec<Option<String>>, ClusterError> {
     let classes = match cluster.cluster_scoped::<VolumeSnapshotClass>().list().await {
         Err(ClusterError::NotServed { .. } | ClusterError::NotFound(_)) => Vec::new(),
         listed => listed?,
     };
     let volumes = cluster.cluster_scoped::<PersistentVolume>().list().await?;
     let class_of = |claim: &ObjectRef| {
-        let volume = volumes.iter().find(|volume| volume.claim_uid() == claim.uid.as_str())?;
+        let volume = volumes
+            .iter()
+            .find(|volume| volume.claim_uid() == claim.uid.as_str())?;
         let driver = &volume.spec.as_ref()?.csi.as_ref()?.driver;
-        let own: Vec<_> = classes.iter().filter(|class| class.driver == *driver).collect();
-        own.iter().find(|class| own.len() == 1 || class.is_default())?.metadata.name.clone()
+        let own: Vec<_> = classes
+            .iter()
+            .filter(|class| class.driver == *driver)
+            .collect();
+        own.iter()
+            .find(|class| own.len() == 1 || class.is_default())?
+            .metadata
+            .name
+            .clone()
     };
     Ok(claims.iter().map(class_of).collect())
 }
@@ -92,17 +108,32 @@ pub(in crate::execute) async fn create(
     claims: &[(ObjectRef, String)],
 ) -> Result<StageProgress, ClusterError> {
     let snapshots = cluster.namespaced::<VolumeSnapshot>(namespace);
-    let (existing, mut progress) = (snapshots.list_labelled(HELPER_LABEL, &run.0).await?, StageProgress::Done);
+    let (existing, mut progress) = (
+        snapshots.list_labelled(HELPER_LABEL, &run.0).await?,
+        StageProgress::Done,
+    );
     for (claim, class) in claims {
         let name = format!("{}-{run}", claim.name);
-        let snapshot = if let Some(found) = existing.iter().find(|one| one.metadata.name.as_ref() == Some(&name)) {
+        let snapshot = if let Some(found) = existing
+            .iter()
+            .find(|one| one.metadata.name.as_ref() == Some(&name))
+        {
             found
         } else {
-            let claim = cluster.namespaced(namespace).get_same(&claim.name, &claim.uid).await?;
-            &snapshots.create(&manifest(&name, class, run, &claim)).await?
+            let claim = cluster
+                .namespaced(namespace)
+                .get_same(&claim.name, &claim.uid)
+                .await?;
+            &snapshots
+                .create(&manifest(&name, class, run, &claim))
+                .await?
         };
         if snapshot.status.ready_to_use != Some(true) {
-            let error = snapshot.status.error.as_ref().and_then(|error| error.message.as_ref());
+            let error = snapshot
+                .status
+                .error
+                .as_ref()
+                .and_then(|error| error.message.as_ref());
             let error = error.map(|why| format!(": {why}")).unwrap_or_default();
             progress = StageProgress::Waiting(format!("volumesnapshot/{name} is not ready{error}"));
         }
@@ -112,11 +143,21 @@ pub(in crate::execute) async fn create(
 
 fn manifest(name: &str, class: &str, run: &RunId, claim: &Pvc) -> Value {
     let mut restored = replacement_claim(claim, None);
-    restored["spec"]["dataSource"] = json!({"apiGroup": GROUP, "kind": VolumeSnapshot::KIND, "name": name});
-    restored["spec"]["resources"] = json!({"requests": claim.status.as_ref().map(|status| &status.capacity)});
+    restored["spec"]["dataSource"] =
+        json!({"apiGroup": GROUP, "kind": VolumeSnapshot::KIND, "name": name});
+    restored["spec"]["resources"] =
+        json!({"requests": claim.status.as_ref().map(|status| &status.capacity)});
     json!({
-        "apiVersion": API_VERSION, "kind": VolumeSnapshot::KIND,
-        "metadata": {"name": name, "labels": {HELPER_LABEL: run}, "annotations": {RESTORE_ANNOTATION: restored.to_string()}},
-        "spec": {"volumeSnapshotClassName": class, "source": {"persistentVolumeClaimName": claim.name()}},
+        "apiVersion": API_VERSION,
+        "kind": VolumeSnapshot::KIND,
+        "metadata": {
+            "name": name,
+            "labels": {HELPER_LABEL: run},
+            "annotations": {RESTORE_ANNOTATION: restored.to_string()},
+        },
+        "spec": {
+            "volumeSnapshotClassName": class,
+            "source": {"persistentVolumeClaimName": claim.name()},
+        },
     })
 }

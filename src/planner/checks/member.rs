@@ -5,17 +5,25 @@ use super::pod::deletion_progress;
 use crate::analyze::facts::{PodState, Row};
 use crate::analyze::start_failure;
 use crate::model::{
-    Claim, Code, CopyState, Known, Member, Needs, NodeName, Pod, PodName, Resource, Role, Severity, Verdict,
+    Claim, Code, CopyState, Known, Member, Needs, NodeName, Pod, PodName, Resource, Role, Severity,
+    Verdict,
 };
 use crate::phrase::bytes;
 use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
 use crate::planner::Situation;
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
-    let node_or_any = |node: &Option<NodeName>| node.as_ref().map_or("a node", NodeName::as_str).to_owned();
+    let node_or_any =
+        |node: &Option<NodeName>| node.as_ref().map_or("a node", NodeName::as_str).to_owned();
     match is {
-        MemberIs::Evicted { node, stopped: true } => format!("{member} has stopped on {node}"),
-        MemberIs::Evicted { node, stopped: false } => format!("{member} is evicted from {node}"),
+        MemberIs::Evicted {
+            node,
+            stopped: true,
+        } => format!("{member} has stopped on {node}"),
+        MemberIs::Evicted {
+            node,
+            stopped: false,
+        } => format!("{member} is evicted from {node}"),
         MemberIs::NotScheduled { .. } => format!("no new pod of {member} is scheduled"),
         MemberIs::ScheduledOn { to, .. } => format!("{member} is scheduled on {}", node_or_any(to)),
         MemberIs::RunningOn { to, .. } => format!("{member} is ready on {}", node_or_any(to)),
@@ -29,28 +37,55 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
 }
 
 pub(super) fn reads(is: &MemberIs) -> RequiredReads {
-    let pods = RequiredReads { pods: true, ..RequiredReads::default() };
+    let pods = RequiredReads {
+        pods: true,
+        ..RequiredReads::default()
+    };
     match is {
         MemberIs::NotScheduled { .. } | MemberIs::NotFailing | MemberIs::Ready => pods,
-        MemberIs::Fenced(_) => RequiredReads { claims: true, volumes: true, ..RequiredReads::default() },
-        MemberIs::Evicted { .. } => RequiredReads { nodes: true, ..pods },
-        MemberIs::ScheduledOn { .. } | MemberIs::RunningOn { .. } => RequiredReads { claims: true, ..pods },
-        MemberIs::InSync | MemberIs::Rejoined | MemberIs::WithoutClients => RequiredReads { members: true, ..pods },
+        MemberIs::Fenced(_) => RequiredReads {
+            claims: true,
+            volumes: true,
+            ..RequiredReads::default()
+        },
+        MemberIs::Evicted { .. } => RequiredReads {
+            nodes: true,
+            ..pods
+        },
+        MemberIs::ScheduledOn { .. } | MemberIs::RunningOn { .. } => RequiredReads {
+            claims: true,
+            ..pods
+        },
+        MemberIs::InSync | MemberIs::Rejoined | MemberIs::WithoutClients => RequiredReads {
+            members: true,
+            ..pods
+        },
     }
 }
 
 pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) -> Verdict {
     match is {
         MemberIs::Evicted { node, stopped } => is_evicted(situation, member, node, *stopped),
-        MemberIs::NotScheduled { terminating } => is_not_scheduled(situation, member, terminating.as_ref()),
-        MemberIs::ScheduledOn { to, claims } => is_scheduled_on(situation, member, to.as_ref(), claims),
+        MemberIs::NotScheduled { terminating } => {
+            is_not_scheduled(situation, member, terminating.as_ref())
+        }
+        MemberIs::ScheduledOn { to, claims } => {
+            is_scheduled_on(situation, member, to.as_ref(), claims)
+        }
         MemberIs::RunningOn { to, claims } => runs_on(situation, member, to.as_ref(), claims),
         MemberIs::Fenced(volumes) => is_fenced(situation, member, volumes),
         MemberIs::NotFailing => situation
             .pod(member)
             .and_then(start_failure)
-            .map_or(Verdict::Holds, |why| Verdict::broken(format!("{member} cannot start: {why}"))),
-        MemberIs::Ready => match situation.database.rows.iter().find(|row| row.wanted && row.pod == *member) {
+            .map_or(Verdict::Holds, |why| {
+                Verdict::broken(format!("{member} cannot start: {why}"))
+            }),
+        MemberIs::Ready => match situation
+            .database
+            .rows
+            .iter()
+            .find(|row| row.wanted && row.pod == *member)
+        {
             Some(row) => is_ready(row),
             None => Verdict::broken(format!("{member} was removed by a scale-down")),
         },
@@ -60,13 +95,27 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
     }
 }
 
-fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName, stopped: bool) -> Verdict {
-    let on_node = situation.pod(name).filter(|pod| pod.node.as_ref() == Some(node));
-    judge_deleted(situation.snapshot.found(Resource::Pods, on_node), |pod| match pod.meta.deleting {
-        None => Verdict::broken(format!("{name} was scheduled on {node}: it may have written data there")),
-        Some(_) if stopped => Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod))),
-        Some(_) => Verdict::Holds,
-    })
+fn is_evicted(
+    situation: &Situation<'_>,
+    name: &PodName,
+    node: &NodeName,
+    stopped: bool,
+) -> Verdict {
+    let on_node = situation
+        .pod(name)
+        .filter(|pod| pod.node.as_ref() == Some(node));
+    judge_deleted(
+        situation.snapshot.found(Resource::Pods, on_node),
+        |pod| match pod.meta.deleting {
+            None => Verdict::broken(format!(
+                "{name} was scheduled on {node}: it may have written data there"
+            )),
+            Some(_) if stopped => {
+                Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)))
+            }
+            Some(_) => Verdict::Holds,
+        },
+    )
 }
 
 fn is_fenced(situation: &Situation<'_>, member: &PodName, volumes: &[BoundVolume]) -> Verdict {
@@ -76,27 +125,45 @@ fn is_fenced(situation: &Situation<'_>, member: &PodName, volumes: &[BoundVolume
         snapshot.volume(&volume.uid),
     ) {
         (Known::Unknown(why), _) | (_, Known::Unknown(why)) => Verdict::unknown(why),
-        (Known::Value(None), _) => Verdict::broken(format!("pvc/{} was deleted: {member} may start empty", claim.name)),
-        (_, Known::Value(Some(found))) if !found.is_fenced() => {
-            Verdict::broken(format!("another user has bound pv/{} again: {member} may start as a primary", volume.name))
-        }
+        (Known::Value(None), _) => Verdict::broken(format!(
+            "pvc/{} was deleted: {member} may start empty",
+            claim.name
+        )),
+        (_, Known::Value(Some(found))) if !found.is_fenced() => Verdict::broken(format!(
+            "another user has bound pv/{} again: {member} may start as a primary",
+            volume.name
+        )),
         (_, Known::Value(_)) => Verdict::Holds,
     };
     volumes.iter().map(judge).fold(Verdict::Holds, Verdict::and)
 }
 
-fn is_not_scheduled(situation: &Situation<'_>, member: &PodName, terminating: Option<&ObjectRef>) -> Verdict {
+fn is_not_scheduled(
+    situation: &Situation<'_>,
+    member: &PodName,
+    terminating: Option<&ObjectRef>,
+) -> Verdict {
     let is_old_pod = |pod: &Pod| terminating.is_some_and(|pod_ref| pod_ref.uid == pod.meta.uid);
-    judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
-        Some(node) if !is_old_pod(pod) => {
-            Verdict::broken(format!("{member} was scheduled on {node}: it may have written data there"))
-        }
-        Some(_) | None => Verdict::Holds,
-    })
+    judge_deleted(
+        situation
+            .snapshot
+            .found(Resource::Pods, situation.pod(member)),
+        |pod| match &pod.node {
+            Some(node) if !is_old_pod(pod) => Verdict::broken(format!(
+                "{member} was scheduled on {node}: it may have written data there"
+            )),
+            Some(_) | None => Verdict::Holds,
+        },
+    )
 }
 
 /// Whether a member is scheduled on a node with new volumes.
-fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: Option<&NodeName>, before: &[ObjectRef]) -> Verdict {
+fn is_scheduled_on(
+    situation: &Situation<'_>,
+    name: &PodName,
+    to: Option<&NodeName>,
+    before: &[ObjectRef],
+) -> Verdict {
     for resource in [Resource::Pods, Resource::Claims] {
         if let Some(gap) = situation.snapshot.gap(resource) {
             return Verdict::unknown(gap.to_string());
@@ -104,13 +171,19 @@ fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: Option<&NodeNa
     }
     let namespace = &situation.workload.meta.namespace;
     for claim_ref in before {
-        let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == claim_ref.name;
+        let has_name = |claim: &&Claim| {
+            claim.meta.namespace == *namespace && claim.meta.name == claim_ref.name
+        };
         match situation.snapshot.claims.iter().find(has_name) {
             // A terminating PVC is `Lost` once its volume is reserved for the next one.
             Some(claim)
-                if claim.meta.uid != claim_ref.uid && (claim.phase == "Bound" || claim.meta.deleting.is_some()) => {}
+                if claim.meta.uid != claim_ref.uid
+                    && (claim.phase == "Bound" || claim.meta.deleting.is_some()) => {}
             Some(_) | None => {
-                return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", claim_ref.name));
+                return Verdict::not_yet(format!(
+                    "pvc/{} is not bound to its new volume yet",
+                    claim_ref.name
+                ));
             }
         }
     }
@@ -125,9 +198,19 @@ fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: Option<&NodeNa
 }
 
 /// Whether it is also ready.
-fn runs_on(situation: &Situation<'_>, name: &PodName, to: Option<&NodeName>, before: &[ObjectRef]) -> Verdict {
-    let starting = situation.pod(name).filter(|pod| !pod.is_ready()).and_then(|pod| pod.node.as_ref());
-    let is_ready = starting.map_or(Verdict::Holds, |node| Verdict::not_yet(format!("{name} is starting on {node}")));
+fn runs_on(
+    situation: &Situation<'_>,
+    name: &PodName,
+    to: Option<&NodeName>,
+    before: &[ObjectRef],
+) -> Verdict {
+    let starting = situation
+        .pod(name)
+        .filter(|pod| !pod.is_ready())
+        .and_then(|pod| pod.node.as_ref());
+    let is_ready = starting.map_or(Verdict::Holds, |node| {
+        Verdict::not_yet(format!("{name} is starting on {node}"))
+    });
     is_scheduled_on(situation, name, to, before).and(is_ready)
 }
 
@@ -137,42 +220,76 @@ pub(in crate::planner) fn is_ready(row: &Row) -> Verdict {
         PodState::Ready => Verdict::Holds,
         PodState::Terminating => Verdict::not_yet(format!("{pod} is terminating")),
         PodState::Missing => Verdict::not_yet(format!("{pod} has no pod")),
-        PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => {
-            Verdict::not_yet(format!("{pod} is not ready: {why}"))
-        }
+        PodState::NotReady(why)
+        | PodState::Pending(why)
+        | PodState::Failed(why)
+        | PodState::Unknown(why) => Verdict::not_yet(format!("{pod} is not ready: {why}")),
     }
 }
 
 /// Judges `Check::InSync`.
 fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;
-    let Some(member) = topology.member(pod) else { return Verdict::not_yet(format!("pod {pod} not found")) };
-    let differs =
-        |other: &&Member| other.system_id.as_ref().zip(member.system_id.as_ref()).is_some_and(|(id, own)| id != own);
+    let Some(member) = topology.member(pod) else {
+        return Verdict::not_yet(format!("pod {pod} not found"));
+    };
+    let differs = |other: &&Member| {
+        other
+            .system_id
+            .as_ref()
+            .zip(member.system_id.as_ref())
+            .is_some_and(|(id, own)| id != own)
+    };
     if let Some(other) = topology.members.iter().find(differs) {
-        return Verdict::broken(format!("{pod} has the data of another cluster than {}", other.pod));
+        return Verdict::broken(format!(
+            "{pod} has the data of another cluster than {}",
+            other.pod
+        ));
     }
     if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
         let is_certain = finding.severity == Severity::Critical;
-        return if is_certain { Verdict::broken(finding.message()) } else { Verdict::not_yet(finding.message()) };
+        return if is_certain {
+            Verdict::broken(finding.message())
+        } else {
+            Verdict::not_yet(finding.message())
+        };
     }
     let is_joining = |code| {
-        matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
+        matches!(
+            code,
+            Code::MembersChanging
+                | Code::PodWithoutMember
+                | Code::SeparateCluster
+                | Code::TwoPrimaries
+        )
     };
     // A member without a node runs no server, so a finding about it says nothing about this one.
     let is_unscheduled = |name: &PodName| situation.pod(name).is_none_or(|pod| pod.node.is_none());
-    let down = || topology.members.iter().filter(|other| other.pod != *pod && is_unscheduled(&other.pod));
-    let mut findings = topology.findings.iter().filter(|one| !down().any(|other| one.subject.is_pod(&other.pod)));
+    let down = || {
+        topology
+            .members
+            .iter()
+            .filter(|other| other.pod != *pod && is_unscheduled(&other.pod))
+    };
+    let mut findings = topology
+        .findings
+        .iter()
+        .filter(|one| !down().any(|other| one.subject.is_pod(&other.pod)));
     if let Some(finding) = findings.find(|finding| {
-        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
+        is_joining(finding.code)
+            || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
     }) {
         return Verdict::not_yet(finding.message());
     }
     match &member.role {
         Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
-        Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
-        Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),
+        Known::Value(Role::Detached) => {
+            Verdict::not_yet(format!("{pod} is not in the cluster yet"))
+        }
+        Known::Value(Role::Primary | Role::StandbyLeader) => {
+            Verdict::not_yet(format!("{pod} runs as a primary"))
+        }
         Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
         Known::Value(Role::Peer) => Verdict::Holds,
     }
@@ -182,14 +299,19 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let member = situation.topology.member(pod);
     let role = member.and_then(|member| member.role.value());
-    let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);
+    let other_primary = situation
+        .topology
+        .primaries()
+        .find(|member| member.pod != *pod);
     match (role, other_primary) {
         (Some(Role::Primary), Some(other)) if situation.topology.has_manual_roles() => {
             Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
         }
         (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,
         // An arbiter only votes.
-        (Some(Role::Detached), Some(_)) if member.is_some_and(|member| member.stores_data == Known::Value(false)) => {
+        (Some(Role::Detached), Some(_))
+            if member.is_some_and(|member| member.stores_data == Known::Value(false)) =>
+        {
             has_all_copies(situation, pod)
         }
         (Some(Role::Peer), _) => is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
@@ -199,21 +321,38 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
 
 /// Whether the shards, partitions, queues and votes of a peer count again.
 fn has_all_copies(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    let parts = situation.topology.parts.iter().filter(|part| part.needs != Needs::Replica);
+    let parts = situation
+        .topology
+        .parts
+        .iter()
+        .filter(|part| part.needs != Needs::Replica);
     let mut copies = parts.flat_map(|part| part.copies.iter().map(move |copy| (part, copy)));
-    let missing = copies.find(|(_, copy)| copy.pod.as_ref() == Some(pod) && copy.state != CopyState::InSync);
-    missing.map_or(Verdict::Holds, |(part, copy)| match (&copy.state, &part.name) {
-        (CopyState::Behind(why), _) => Verdict::not_yet(why),
-        (CopyState::Unknown(why), _) => Verdict::unknown(why),
-        (_, Some(name)) => Verdict::not_yet(format!("{} {name} is not in sync on {pod}", part.noun)),
-        (_, None) => Verdict::not_yet(format!("{pod} does not count as a {} yet", part.noun)),
+    let missing =
+        copies.find(|(_, copy)| copy.pod.as_ref() == Some(pod) && copy.state != CopyState::InSync);
+    missing.map_or(Verdict::Holds, |(part, copy)| {
+        match (&copy.state, &part.name) {
+            (CopyState::Behind(why), _) => Verdict::not_yet(why),
+            (CopyState::Unknown(why), _) => Verdict::unknown(why),
+            (_, Some(name)) => {
+                Verdict::not_yet(format!("{} {name} is not in sync on {pod}", part.noun))
+            }
+            (_, None) => Verdict::not_yet(format!("{pod} does not count as a {} yet", part.noun)),
+        }
     })
 }
 
 /// Judges `Check::NoClients`.
 fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    let member = situation.topology.member(pod).filter(|member| member.role.value().is_some());
-    if member.is_some_and(|member| member.sessions.value().is_none_or(|sessions| sessions.total() > 0)) {
+    let member = situation
+        .topology
+        .member(pod)
+        .filter(|member| member.role.value().is_some());
+    if member.is_some_and(|member| {
+        member
+            .sessions
+            .value()
+            .is_none_or(|sessions| sessions.total() > 0)
+    }) {
         return Verdict::not_yet(format!("{pod} has clients"));
     }
     Verdict::Holds
@@ -221,7 +360,9 @@ fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 
 fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     let pod = &replica.pod;
-    let Some(lag) = &replica.lag else { return Verdict::not_yet(format!("{pod} does not replicate yet")) };
+    let Some(lag) = &replica.lag else {
+        return Verdict::not_yet(format!("{pod} does not replicate yet"));
+    };
     if replica.receiving == Some(Known::Value(false)) {
         return Verdict::not_yet(format!("{pod} receives no changes"));
     }
@@ -230,8 +371,12 @@ fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     }
     match (&lag.bytes, lag.delay_ms.value()) {
         (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
-        (Known::Value(lag), _) if *lag > max_lag_bytes => Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag))),
+        (Known::Value(lag), _) if *lag > max_lag_bytes => {
+            Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag)))
+        }
         (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Holds,
-        (Known::Unknown(why), _) => Verdict::unknown(format!("the lag of {pod} is unknown ({why})")),
+        (Known::Unknown(why), _) => {
+            Verdict::unknown(format!("the lag of {pod} is unknown ({why})"))
+        }
     }
 }

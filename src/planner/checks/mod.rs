@@ -1,4 +1,5 @@
-//! The meaning of each [`Check`]: its text, what must be read for it, and its judgement. Each family has a file.
+//! The meaning of each [`Check`]: its text, what must be read for it, and its judgement. Each
+//! family has a file.
 
 mod member;
 mod node;
@@ -11,7 +12,9 @@ mod storage;
 
 use super::{Situation, migrate, promote};
 use crate::analyze::Criteria;
-use crate::model::{Known, Measure, Objection, ObjectionKind, Pod, Probe, Resource, Snapshot, Verdict};
+use crate::model::{
+    Known, Measure, Objection, ObjectionKind, Pod, Probe, Resource, Snapshot, Verdict,
+};
 use crate::plan::{Check, ObjectRef, Plan, RequiredReads};
 pub(super) use member::{has_rejoined, is_ready};
 #[cfg(test)]
@@ -29,7 +32,9 @@ impl std::fmt::Display for Check {
             Self::Claim(claim, is) => storage::describe_claim(claim, is),
             Self::ClaimsKept(_) => "the members with the data still have their PVCs".to_owned(),
             Self::Volume(volume, is) => storage::describe_volume(volume, is),
-            Self::NewVolumesUnused(relocation) => format!("{} has not started on another volume", relocation.member),
+            Self::NewVolumesUnused(relocation) => {
+                format!("{} has not started on another volume", relocation.member)
+            }
             Self::Node(node, is) => node::describe(node, is),
             Self::Route(is) => route::describe(is),
             Self::Roles(have) => roles::describe(have),
@@ -47,17 +52,30 @@ impl Check {
         match self {
             Self::Set(has) => set::reads(has),
             Self::Pod(_, is) => pod::reads(is),
-            Self::Helper(..) => RequiredReads { helper_pods: true, ..nothing },
+            Self::Helper(..) => RequiredReads {
+                helper_pods: true,
+                ..nothing
+            },
             Self::Member(_, is) => member::reads(is),
             Self::Claim(_, is) => storage::claim_reads(is),
-            Self::ClaimsKept(_) => RequiredReads { claims: true, ..nothing },
+            Self::ClaimsKept(_) => RequiredReads {
+                claims: true,
+                ..nothing
+            },
             Self::Volume(_, is) => storage::volume_reads(is),
-            Self::NewVolumesUnused(_) => RequiredReads { pods: true, claims: true, volumes: true, ..nothing },
+            Self::NewVolumesUnused(_) => RequiredReads {
+                pods: true,
+                claims: true,
+                volumes: true,
+                ..nothing
+            },
             Self::Node(_, is) => node::reads(is),
             Self::Route(is) => route::reads(is),
             Self::Roles(_) | Self::Engine(_) => roles::reads(),
             Self::Safe(to) => safe::reads(to),
-            Self::Unless { exception, check } => exception.required_reads().and(check.required_reads()),
+            Self::Unless { exception, check } => {
+                exception.required_reads().and(check.required_reads())
+            }
             Self::StillEmpty(check) => check.required_reads(),
         }
     }
@@ -66,7 +84,9 @@ impl Check {
 impl RequiredReads {
     /// Returns what must be read to evaluate all checks.
     pub fn of(checks: &[Check]) -> Self {
-        checks.iter().fold(Self::default(), |sum, check| sum.and(check.required_reads()))
+        checks.iter().fold(Self::default(), |sum, check| {
+            sum.and(check.required_reads())
+        })
     }
 }
 
@@ -80,7 +100,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Claim(claim, is) => storage::judge_claim(situation, plan, claim, is),
         Check::ClaimsKept(claims) => are_claims_kept(snapshot, claims),
         Check::Volume(volume, is) => storage::judge_volume(snapshot, volume, is),
-        Check::NewVolumesUnused(relocation) => migrate::are_new_volumes_unused(snapshot, plan, relocation),
+        Check::NewVolumesUnused(relocation) => {
+            migrate::are_new_volumes_unused(snapshot, plan, relocation)
+        }
         Check::Node(node, is) => node::judge(situation, node, is),
         Check::Route(is) => route::judge(situation, is),
         Check::Roles(have) => roles::judge(situation, plan, have),
@@ -88,18 +110,30 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Engine(check) => match snapshot.gap(Resource::Pods) {
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
-            None => situation.with_answers_except(&plan.unreachable, |answers| situation.engine.judge(check, answers)),
+            None => situation.with_answers_except(&plan.unreachable, |answers| {
+                situation.engine.judge(check, answers)
+            }),
         },
-        Check::Unless { exception, .. } if judge_check(exception, plan, situation) == Verdict::Holds => Verdict::Holds,
+        Check::Unless { exception, .. }
+            if judge_check(exception, plan, situation) == Verdict::Holds =>
+        {
+            Verdict::Holds
+        }
         Check::Unless { check, .. } => judge_check(check, plan, situation),
         Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
     }
 }
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
-pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &ObjectRef) -> Known<Option<&'s Pod>> {
+pub fn current_pod<'s>(
+    plan: &Plan,
+    snapshot: &'s Snapshot,
+    planned: &ObjectRef,
+) -> Known<Option<&'s Pod>> {
     let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
-    situation.map_or(Known::Value(None), |situation| situation.member(plan, planned))
+    situation.map_or(Known::Value(None), |situation| {
+        situation.member(plan, planned)
+    })
 }
 
 /// Returns the probe that measures the data loss of a failover again, and the pod to run it in.
@@ -111,19 +145,33 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, P
 
 /// Analyzes the StatefulSet of a plan with the settings that it was made with.
 fn situation_of<'a>(plan: &'a Plan, snapshot: &'a Snapshot) -> Option<Situation<'a>> {
-    Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))
+    Situation::new(
+        snapshot,
+        &plan.workload.uid,
+        plan.container.as_deref(),
+        &criteria(plan),
+    )
 }
 
 fn criteria(plan: &Plan) -> Criteria {
-    Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) }
+    Criteria {
+        max_lag_bytes: plan.max_lag_bytes,
+        engine: Some(plan.engine.clone()),
+    }
 }
 
 /// Evaluates checks against a snapshot.
 pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
     let Some(situation) = situation_of(plan, snapshot) else {
-        return Verdict::broken(format!("statefulset/{} was deleted or recreated", plan.workload.name));
+        return Verdict::broken(format!(
+            "statefulset/{} was deleted or recreated",
+            plan.workload.name
+        ));
     };
-    checks.iter().map(|check| judge_check(check, plan, &situation)).fold(Verdict::Holds, Verdict::and)
+    checks
+        .iter()
+        .map(|check| judge_check(check, plan, &situation))
+        .fold(Verdict::Holds, Verdict::and)
 }
 
 /// Fails immediately if data arrived after the drain: waiting would not remove it.
@@ -136,7 +184,8 @@ fn is_still_empty(is_empty: Verdict) -> Verdict {
     }) = &is_empty
     {
         return Verdict::broken(format!(
-            "{why}: this data arrived after the drain and would be lost; run `undo`, then start a new removal"
+            "{why}: this data arrived after the drain and would be lost; run `undo`, then start a \
+             new removal"
         ));
     }
     is_empty

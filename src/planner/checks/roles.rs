@@ -1,7 +1,9 @@
 //! Checks of who accepts writes.
 
 use super::situation_of;
-use crate::model::{Code, Finding, Objection, ObjectionKind, PodName, Resource, Rule, Snapshot, Verdict};
+use crate::model::{
+    Code, Finding, Objection, ObjectionKind, PodName, Resource, Rule, Snapshot, Verdict,
+};
 use crate::plan::{Plan, RequiredReads, RolesHave, VolumeChoice};
 use crate::planner::Situation;
 
@@ -10,22 +12,29 @@ pub(super) fn describe(have: &RolesHave) -> String {
         RolesHave::Primary(pod) => format!("{pod} is the primary"),
         RolesHave::PrimaryOtherThan(pod) => format!("a member other than {pod} is the primary"),
         RolesHave::NoPrimaryExcept { .. } => "no other member is the primary".to_owned(),
-        RolesHave::NoSuccessorOf(pod) => format!("no other member was promoted while {pod} was down"),
+        RolesHave::NoSuccessorOf(pod) => {
+            format!("no other member was promoted while {pod} was down")
+        }
         RolesHave::NoUnknownExcept(_) => "the roles of the other members are known".to_owned(),
     }
 }
 
 pub(super) fn reads() -> RequiredReads {
-    RequiredReads { pods: true, members: true, ..RequiredReads::default() }
+    RequiredReads {
+        pods: true,
+        members: true,
+        ..RequiredReads::default()
+    }
 }
 
 pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, have: &RolesHave) -> Verdict {
     match have {
         RolesHave::Primary(pod) => is_primary(situation, pod),
         RolesHave::PrimaryOtherThan(pod) => has_other_primary(situation, pod),
-        RolesHave::NoPrimaryExcept { unless_managed: true, .. } if !situation.topology.has_manual_roles() => {
-            Verdict::Holds
-        }
+        RolesHave::NoPrimaryExcept {
+            unless_managed: true,
+            ..
+        } if !situation.topology.has_manual_roles() => Verdict::Holds,
         RolesHave::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         RolesHave::NoSuccessorOf(pod) => is_not_replaced(situation, plan, pod),
         RolesHave::NoUnknownExcept(_) if plan.accepts(Rule::NotPromoted) => Verdict::Holds,
@@ -37,8 +46,15 @@ fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if situation.is_primary(pod) || !situation.topology.has_manual_roles() {
         return Verdict::Holds;
     }
-    match situation.topology.member(pod).and_then(|member| member.role.value()) {
-        Some(role) => Verdict::broken(format!("{pod} is no longer the primary: its role is {}", role.word())),
+    match situation
+        .topology
+        .member(pod)
+        .and_then(|member| member.role.value())
+    {
+        Some(role) => Verdict::broken(format!(
+            "{pod} is no longer the primary: its role is {}",
+            role.word()
+        )),
         None => Verdict::unknown(format!("the role of {pod} is unknown")),
     }
 }
@@ -47,7 +63,9 @@ fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if situation.topology.primaries().any(|one| one.pod != *pod) {
         Verdict::Holds
     } else if situation.is_primary(pod) {
-        Verdict::broken(format!("{pod} is the primary: its newest data may exist only there"))
+        Verdict::broken(format!(
+            "{pod} is the primary: its newest data may exist only there"
+        ))
     } else {
         Verdict::unknown("no member is known to be the primary")
     }
@@ -57,18 +75,38 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
         return Verdict::unknown(gap.to_string());
     }
-    let other = situation.topology.primaries().find(|member| !pods.contains(&member.pod) && !situation.is_sharded());
-    other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
+    let other = situation
+        .topology
+        .primaries()
+        .find(|member| !pods.contains(&member.pod) && !situation.is_sharded());
+    other.map_or(Verdict::Holds, |member| {
+        Verdict::broken(format!("{} is the primary now", member.pod))
+    })
 }
 
-pub(in crate::planner) fn is_not_replaced(situation: &Situation<'_>, plan: &Plan, pod: &PodName) -> Verdict {
+pub(in crate::planner) fn is_not_replaced(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pod: &PodName,
+) -> Verdict {
     // With another volume, the member gets the role that is stored there.
-    let keeps_volume = matches!(plan.volume, None | Some(VolumeChoice::Current)) && !plan.accepts(Rule::OldRole);
-    if keeps_volume && situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
+    let keeps_volume =
+        matches!(plan.volume, None | Some(VolumeChoice::Current)) && !plan.accepts(Rule::OldRole);
+    if keeps_volume
+        && situation
+            .topology
+            .member(pod)
+            .is_some_and(|member| member.role.value().is_some())
+    {
         return Verdict::Holds;
     }
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
-    let Verdict::Fails(Objection { kind: ObjectionKind::Permanent, measured: why, .. }) = verdict else {
+    let Verdict::Fails(Objection {
+        kind: ObjectionKind::Permanent,
+        measured: why,
+        ..
+    }) = verdict
+    else {
         return verdict;
     };
     Verdict::broken(format!("{why}: {pod} would start as a second primary"))
@@ -76,29 +114,54 @@ pub(in crate::planner) fn is_not_replaced(situation: &Situation<'_>, plan: &Plan
 
 fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
-    possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| Verdict::unknown(format!("{why}; {hint}")))
+    possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| {
+        Verdict::unknown(format!("{why}; {hint}"))
+    })
 }
 
 /// Names a replica that accepts writes while `primary` is stopped or demoted.
 pub fn writable_replica(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
-    writable_replica_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
+    writable_replica_except(
+        &situation_of(plan, snapshot)?,
+        std::slice::from_ref(primary),
+    )
 }
 
 /// Names a member that may have been promoted while `primary` was stopped or demoted.
-pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
-    possible_primary_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
+pub fn possible_other_primary(
+    plan: &Plan,
+    snapshot: &Snapshot,
+    primary: &PodName,
+) -> Option<String> {
+    possible_primary_except(
+        &situation_of(plan, snapshot)?,
+        std::slice::from_ref(primary),
+    )
 }
 
 fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
-    let mut others = situation.database.rows.iter().filter(|row| row.wanted && !pods.contains(&row.pod));
-    let unknown = others.find(|row| row.role.value().is_none()).filter(|_| may_be_replaced(situation, pods));
-    writable_replica_except(situation, pods).or(unknown.map(|row| format!("the role of {} is unknown", row.pod)))
+    let mut others = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && !pods.contains(&row.pod));
+    let unknown = others
+        .find(|row| row.role.value().is_none())
+        .filter(|_| may_be_replaced(situation, pods));
+    writable_replica_except(situation, pods)
+        .or(unknown.map(|row| format!("the role of {} is unknown", row.pod)))
 }
 
 fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
     let is_other = |one: &Finding| pods.iter().all(|pod| !one.subject.is_pod(pod));
-    let found = situation.database.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(one));
-    found.filter(|_| may_be_replaced(situation, pods)).map(Finding::message)
+    let found = situation
+        .database
+        .findings
+        .iter()
+        .find(|one| one.code == Code::ReplicaWritable && is_other(one));
+    found
+        .filter(|_| may_be_replaced(situation, pods))
+        .map(Finding::message)
 }
 
 fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {

@@ -7,7 +7,9 @@ use crate::planner::promote::clients::no_writes_routed;
 
 pub(super) fn describe(is: &RouteIs) -> String {
     match is {
-        RouteIs::Selecting { service, value, .. } => format!("service/{} selects {value}", service.name),
+        RouteIs::Selecting { service, value, .. } => {
+            format!("service/{} selects {value}", service.name)
+        }
         RouteIs::Addressing { service, to, .. } => format!("service/{service} points to {to}"),
         RouteIs::Avoiding(member) => format!("no Service sends writes to {member}"),
     }
@@ -15,33 +17,63 @@ pub(super) fn describe(is: &RouteIs) -> String {
 
 pub(super) fn reads(is: &RouteIs) -> RequiredReads {
     match is {
-        RouteIs::Selecting { .. } | RouteIs::Avoiding(_) => {
-            RequiredReads { services: true, ..RequiredReads::default() }
-        }
-        RouteIs::Addressing { .. } => RequiredReads { pods: true, endpoints: true, ..RequiredReads::default() },
+        RouteIs::Selecting { .. } | RouteIs::Avoiding(_) => RequiredReads {
+            services: true,
+            ..RequiredReads::default()
+        },
+        RouteIs::Addressing { .. } => RequiredReads {
+            pods: true,
+            endpoints: true,
+            ..RequiredReads::default()
+        },
     }
 }
 
 pub(super) fn judge(situation: &Situation<'_>, is: &RouteIs) -> Verdict {
     match is {
-        RouteIs::Selecting { service, key, value } => service_selects(situation, service, key, value),
-        RouteIs::Addressing { service, list, to, not } => service_points_to(situation, service, list, (to, not)),
+        RouteIs::Selecting {
+            service,
+            key,
+            value,
+        } => service_selects(situation, service, key, value),
+        RouteIs::Addressing {
+            service,
+            list,
+            to,
+            not,
+        } => service_points_to(situation, service, list, (to, not)),
         RouteIs::Avoiding(member) => no_writes_routed(situation, member),
     }
 }
 
 /// Judges `Check::Selects`.
-fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
+fn service_selects(
+    situation: &Situation<'_>,
+    service_ref: &ObjectRef,
+    key: &str,
+    value: &str,
+) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
-    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == service_ref.uid) else {
-        return Verdict::broken(format!("service/{} was deleted or recreated", service_ref.name));
+    let Some(service) = situation
+        .snapshot
+        .services
+        .iter()
+        .find(|service| service.meta.uid == service_ref.uid)
+    else {
+        return Verdict::broken(format!(
+            "service/{} was deleted or recreated",
+            service_ref.name
+        ));
     };
     match service.selector.get(key) {
         Some(found) if found == value => Verdict::Holds,
         Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
-        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", service_ref.name)),
+        None => Verdict::broken(format!(
+            "the selector of service/{} no longer has {key}",
+            service_ref.name
+        )),
     }
 }
 
@@ -52,13 +84,25 @@ fn service_points_to(
     (to, not): (&PodName, &str),
 ) -> Verdict {
     let snapshot = situation.snapshot;
-    if let Some(gap) = snapshot.gap(Resource::Endpoints).or(snapshot.gap(Resource::Pods)) {
+    if let Some(gap) = snapshot
+        .gap(Resource::Endpoints)
+        .or(snapshot.gap(Resource::Pods))
+    {
         return Verdict::unknown(gap.to_string());
     }
-    let endpoints = snapshot.endpoints.iter().filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
-    let found: Vec<&str> = endpoints.flat_map(|one| &one.addresses).map(String::as_str).collect();
+    let endpoints = snapshot
+        .endpoints
+        .iter()
+        .filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
+    let found: Vec<&str> = endpoints
+        .flat_map(|one| &one.addresses)
+        .map(String::as_str)
+        .collect();
     let address = situation.pod(to).and_then(|pod| pod.ip.as_deref());
-    match (address.is_some_and(|to| found.contains(&to)), found.contains(&not)) {
+    match (
+        address.is_some_and(|to| found.contains(&to)),
+        found.contains(&not),
+    ) {
         (true, false) => Verdict::Holds,
         _ if found.is_empty() => Verdict::not_yet(format!("{list} has no addresses")),
         _ => Verdict::not_yet(format!("service/{service} points to {}", found.join(", "))),

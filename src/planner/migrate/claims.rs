@@ -17,10 +17,19 @@ pub(super) fn objections(
     let mut objections = match (volume.volume.is_fenced(), member.is_absent) {
         (true, true) if volume.claim.meta.deleting.is_some() => {
             let (pod, force) = (&member.row.pod, situation.force_deletion(&member.row.pod));
-            vec![Rule::Claim.permanent(format!("pvc/{} is terminating", volume.claim.meta.name)).hint(format!("its PV is kept; `{force}` gives {pod} an empty one, and `status` then shows whether it has joined, or is a second primary"))]
+            vec![
+                Rule::Claim
+                    .permanent(format!("pvc/{} is terminating", volume.claim.meta.name))
+                    .hint(format!(
+                        "its PV is kept; `{force}` gives {pod} an empty one, and `status` then \
+                         shows whether it has joined, or is a second primary"
+                    )),
+            ]
         }
         (true, true) => Vec::new(),
-        (true, false) => vec![Rule::Fence.permanent(format!("{} is a fenced former primary", member.row.pod))],
+        (true, false) => {
+            vec![Rule::Fence.permanent(format!("{} is a fenced former primary", member.row.pod))]
+        }
         (false, _) => check_bound(volume),
     };
     if volume.is_replaced {
@@ -37,11 +46,16 @@ fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
     let (claim, volume) = (member_volume.claim, member_volume.volume);
     let mut objections = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
-        let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
+        let state = if claim.meta.deleting.is_some() {
+            "terminating"
+        } else {
+            &claim.phase
+        };
         objections.push(Rule::Claim.permanent(format!("pvc/{} is {state}", claim.meta.name)));
     }
     if volume.phase != "Bound" {
-        objections.push(Rule::Volume.permanent(format!("pv/{} is {}", volume.meta.name, volume.phase)));
+        objections
+            .push(Rule::Volume.permanent(format!("pv/{} is {}", volume.meta.name, volume.phase)));
     }
     objections
 }
@@ -53,15 +67,21 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     let mut objections = Vec::new();
     let is_reserved = |other: &&Volume| {
         let is_for_claim = |reference: &ClaimReference| {
-            reference.name == claim.name() && reference.namespace == claim.meta.namespace && reference.uid.is_empty()
+            reference.name == claim.name()
+                && reference.namespace == claim.meta.namespace
+                && reference.uid.is_empty()
         };
         other.meta.name != volume.volume.meta.name && other.claim.as_ref().is_some_and(is_for_claim)
     };
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
         let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
-        let objection =
-            Rule::Volume.permanent(measured).limit("the new PVC could bind to this PV, whose data is out of date");
-        objections.push(objection.hint("if it belongs to an abandoned migration, `status` shows how to release it"));
+        let objection = Rule::Volume
+            .permanent(measured)
+            .limit("the new PVC could bind to this PV, whose data is out of date");
+        objections.push(
+            objection
+                .hint("if it belongs to an abandoned migration, `status` shows how to release it"),
+        );
     }
     if claim.volume_mode == "Block" {
         objections.push(
@@ -70,33 +90,63 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
                 .limit("only file systems can be copied"),
         );
     }
-    if claim.access_modes.iter().any(|mode| mode == "ReadWriteOncePod") {
-        let rule = "a second pod must read the volume while the member runs";
-        objections.push(Rule::Unsupported.permanent(format!("pvc/{name} is ReadWriteOncePod")).limit(rule));
-    }
-    if let Some(condition) = claim
-        .conditions
+    if claim
+        .access_modes
         .iter()
-        .find(|condition| condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_)))
+        .any(|mode| mode == "ReadWriteOncePod")
     {
-        objections.push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));
+        let rule = "a second pod must read the volume while the member runs";
+        objections.push(
+            Rule::Unsupported
+                .permanent(format!("pvc/{name} is ReadWriteOncePod"))
+                .limit(rule),
+        );
     }
-    let finalizers: Vec<&String> = claim.meta.finalizers.iter().filter(|one| *one != PVC_PROTECTION).collect();
+    if let Some(condition) = claim.conditions.iter().find(|condition| {
+        condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_))
+    }) {
+        objections
+            .push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));
+    }
+    let finalizers: Vec<&String> = claim
+        .meta
+        .finalizers
+        .iter()
+        .filter(|one| *one != PVC_PROTECTION)
+        .collect();
     if !finalizers.is_empty() {
-        objections.push(Rule::Finalizer.permanent(format!("pvc/{name} has the finalizer {}", list(&finalizers))));
+        objections.push(Rule::Finalizer.permanent(format!(
+            "pvc/{name} has the finalizer {}",
+            list(&finalizers)
+        )));
     }
-    let template = situation.workload.claim_templates.iter().find(|template| template.name == volume.template);
+    let template = situation
+        .workload
+        .claim_templates
+        .iter()
+        .find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {
         let measured = format!("the template of pvc/{name} has a data source");
-        objections.push(Rule::Unsupported.permanent(measured).limit("the new volume must start empty"));
+        objections.push(
+            Rule::Unsupported
+                .permanent(measured)
+                .limit("the new volume must start empty"),
+        );
     }
     objections
 }
 
 /// Refuses a StorageClass that cannot provision the new volume where it is needed.
-fn check_class(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &MemberVolume<'_>) -> Option<Objection> {
+fn check_class(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    volume: &MemberVolume<'_>,
+) -> Option<Objection> {
     let classes = &situation.snapshot.classes;
-    let Some(class) = classes.iter().find(|class| Some(&class.meta.name) == volume.class.as_ref()) else {
+    let Some(class) = classes
+        .iter()
+        .find(|class| Some(&class.meta.name) == volume.class.as_ref())
+    else {
         let measured = match &volume.class {
             Some(class) => format!("StorageClass {class} does not exist"),
             None => format!("pvc/{} has no StorageClass", volume.claim.meta.name),
@@ -109,17 +159,24 @@ fn check_class(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &M
             objection.hint(format!("the classes are {}", list(&names)))
         });
     };
-    let measured = format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name);
+    let measured = format!(
+        "StorageClass {} has volumeBindingMode Immediate",
+        class.meta.name
+    );
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
-    (!class.waits_for_consumer && !member.needs_gate()).then(|| Rule::Class.permanent(measured).limit(rule))
+    (!class.waits_for_consumer && !member.needs_gate())
+        .then(|| Rule::Class.permanent(measured).limit(rule))
 }
 
 /// Reasons not to reattach a volume.
 fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
-    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on the current node.
+    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on
+    // the current node.
     (volume.volume.source == "hostPath").then(|| {
         let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
-        Rule::Volume.permanent(measured).limit("its data would stay on the old node")
+        Rule::Volume
+            .permanent(measured)
+            .limit("its data would stay on the old node")
     })
 }
 
@@ -137,5 +194,9 @@ fn check_not_shared(
     });
     let others: Vec<String> = others.map(|pod| pod.meta.name.clone()).collect();
     let measured = || format!("pvc/{name} is also used by {}", others.join(", "));
-    (!others.is_empty()).then(|| Rule::Claim.permanent(measured()).limit("only one pod may use the volume"))
+    (!others.is_empty()).then(|| {
+        Rule::Claim
+            .permanent(measured())
+            .limit("only one pod may use the volume")
+    })
 }

@@ -1,17 +1,18 @@
-//! The cleanup after migrations and rebuilds: old volumes are deleted with their data, and the out-of-service taint is removed.
+//! The cleanup after migrations and rebuilds: old volumes are deleted with their data, and the
+//! out-of-service taint is removed.
 
 use itertools::Itertools;
 use jiff::Timestamp;
 
 use crate::analyze::facts::PodState;
 use crate::model::{
-    Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName, RETAINED_LABEL,
-    Resource, RetainedData, Rule, Volume, parse_ordinal,
+    Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName,
+    RETAINED_LABEL, Resource, RetainedData, Rule, Volume, parse_ordinal,
 };
 use crate::phrase::{bytes, count, duration, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan, RunId, Step, Timeout,
-    Undo, VolumeIs, When,
+    AppliedWhen, Check, Confirmation, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan,
+    RunId, Step, Timeout, Undo, VolumeIs, When,
 };
 use crate::planner::checks::has_rejoined;
 use crate::planner::{Refusal, Situation};
@@ -22,7 +23,8 @@ const DELETE_VOLUME_TIMEOUT: Timeout = Timeout::seconds(300);
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// How long a node must be ready before its taint is removed, in seconds. Its kubelet needs this time to stop its old pods.
+/// How long a node must be ready before its taint is removed, in seconds. Its kubelet needs this
+/// time to stop its old pods.
 const MIN_NODE_READY_SECONDS: i64 = 60;
 
 /// A request for a cleanup.
@@ -32,141 +34,251 @@ pub struct Cleanup {
     pub member: Option<PodName>,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
-    /// Whether nobody reads the list of volumes (`--yes`). One that may have the only copy of some data then needs an override.
+    /// Whether nobody reads the list of volumes (`--yes`). One that may have the only copy of some
+    /// data then needs an override.
     pub is_unattended: bool,
 }
 
-/// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service taint.
+/// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service
+/// taint.
 pub fn members_with_leftovers(situation: &Situation<'_>, request: &Cleanup) -> Vec<PodName> {
     let (set, snapshot) = (situation.workload, situation.snapshot);
-    let of_claims = snapshot
-        .volumes
+    let of_claims = snapshot.volumes.iter().filter_map(|volume| {
+        parse_ordinal(volume.claim.as_ref()?.name.as_str().rsplit_once('-')?.1)
+    });
+    let of_nodes = snapshot
+        .nodes
         .iter()
-        .filter_map(|volume| parse_ordinal(volume.claim.as_ref()?.name.as_str().rsplit_once('-')?.1));
-    let of_nodes = snapshot.nodes.iter().filter_map(|node| set.ordinal_of(node.out_of_service_for()?.1));
-    let members = of_claims.chain(of_nodes).sorted().dedup().map(|ordinal| set.pod_name(ordinal));
-    let has_leftovers =
-        |pod: &PodName| !old_volumes(situation, pod).is_empty() || !tainted_nodes(situation, pod).is_empty();
-    members.filter(|pod| request.member.as_ref().is_none_or(|only| only == pod)).filter(has_leftovers).collect()
+        .filter_map(|node| set.ordinal_of(node.out_of_service_for()?.1));
+    let members = of_claims
+        .chain(of_nodes)
+        .sorted()
+        .dedup()
+        .map(|ordinal| set.pod_name(ordinal));
+    let has_leftovers = |pod: &PodName| {
+        !old_volumes(situation, pod).is_empty() || !tainted_nodes(situation, pod).is_empty()
+    };
+    members
+        .filter(|pod| request.member.as_ref().is_none_or(|only| only == pod))
+        .filter(has_leftovers)
+        .collect()
 }
 
-/// Plans the deletion of the volumes that migrations and rebuilds have kept, and the removal of their out-of-service taints. The plan has
-/// no steps if there are none.
+/// Plans the deletion of the volumes that migrations and rebuilds have kept, and the removal of
+/// their out-of-service taints. The plan has no steps if there are none.
 ///
 /// # Errors
 /// If any check refuses it.
-pub fn cleanup(situation: &Situation<'_>, request: &Cleanup, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
-    let gaps = [Resource::Volumes, Resource::Nodes].into_iter().filter_map(|kind| situation.snapshot.gap(kind));
-    let mut objections: Vec<Objection> = gaps.map(|gap| Rule::NotRead.unknown(gap.to_string())).collect();
+pub fn cleanup(
+    situation: &Situation<'_>,
+    request: &Cleanup,
+    id: RunId,
+    now: Timestamp,
+) -> Result<Plan, Refusal> {
+    let gaps = [Resource::Volumes, Resource::Nodes]
+        .into_iter()
+        .filter_map(|kind| situation.snapshot.gap(kind));
+    let mut objections: Vec<Objection> = gaps
+        .map(|gap| Rule::NotRead.unknown(gap.to_string()))
+        .collect();
     let (mut steps, mut notes, mut contents) = (Vec::new(), Vec::new(), Vec::new());
     for member in &members_with_leftovers(situation, request) {
-        let (volumes, tainted) = (old_volumes(situation, member), tainted_nodes(situation, member));
-        objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, &node.meta.uid)));
+        let (volumes, tainted) = (
+            old_volumes(situation, member),
+            tainted_nodes(situation, member),
+        );
+        objections.extend(
+            tainted
+                .iter()
+                .filter_map(|node| check_node_stable(situation, &node.meta.uid)),
+        );
         objections.extend(check_member(situation, member, !volumes.is_empty()));
         steps.extend(tainted.iter().map(|node| remove_taint_step(node, member)));
         for volume in volumes {
             objections.extend(check_unused(volume).or_else(|| check_last_copy(situation)));
-            objections.extend(check_redundant(situation, member, volume).filter(|_| request.is_unattended));
+            objections.extend(
+                check_redundant(situation, member, volume).filter(|_| request.is_unattended),
+            );
             steps.push(delete_volume_step(situation, member, volume));
             notes.extend(not_erased_note(situation, volume));
             contents.push(contents_note(situation, member, volume));
         }
     }
-    let refused = |objections| Refusal { operation: format!("{}, cleanup", situation.display()), objections };
+    let refused = |objections| Refusal {
+        operation: format!("{}, cleanup", situation.display()),
+        objections,
+    };
     let accepted = request.overrides.accept(objections).map_err(refused)?;
-    let erases = steps.iter().any(|step| matches!(step.effect, Effect::DeleteVolume { orphaned: false, .. }));
-    let fate = if erases { "is deleted, and cannot be restored" } else { "is no longer available in Kubernetes" };
+    let erases = steps.iter().any(|step| {
+        matches!(
+            step.effect,
+            Effect::DeleteVolume {
+                orphaned: false,
+                ..
+            }
+        )
+    });
+    let fate = if erases {
+        "is deleted, and cannot be restored"
+    } else {
+        "is no longer available in Kubernetes"
+    };
     let confirmation = (!contents.is_empty()).then(|| Confirmation {
         statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
         word: situation.workload.meta.name.clone(),
     });
     let plan = situation.plan(id, now, Goal::Cleanup, accepted);
-    Ok(Plan { notes, interim_notes: contents, confirmations: Vec::from_iter(confirmation), ..plan }
-        .with_phases([Phase::of(steps)]))
+    Ok(Plan {
+        notes,
+        interim_notes: contents,
+        confirmations: Vec::from_iter(confirmation),
+        ..plan
+    }
+    .with_phases([Phase::of(steps)]))
 }
 
-/// Without those that an earlier cleanup has given to their provisioner, which waits until they are detached.
+/// Without those that an earlier cleanup has given to their provisioner, which waits until they are
+/// detached.
 fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volume> {
     let mut volumes = situation.retained_volumes(member);
     // A fenced volume whose PVC was deleted.
     let is_orphaned = |volume: &&Volume| {
-        let is_own = |claim: &ClaimReference| {
-            claim.namespace == *situation.namespace()
-                && situation
-                    .workload
-                    .claim_templates
-                    .iter()
-                    .any(|template| claim.name.as_str() == format!("{}-{member}", template.name))
-        };
+        let is_own =
+            |claim: &ClaimReference| {
+                claim.namespace == *situation.namespace()
+                    && situation.workload.claim_templates.iter().any(|template| {
+                        claim.name.as_str() == format!("{}-{member}", template.name)
+                    })
+            };
         volume.is_fenced()
             && !volume.meta.labels.contains_key(RETAINED_LABEL)
             && volume.claim.as_ref().is_some_and(is_own)
-            && !situation.snapshot.claims.iter().any(|claim| claim.volume == Some(volume.name()))
+            && !situation
+                .snapshot
+                .claims
+                .iter()
+                .any(|claim| claim.volume == Some(volume.name()))
     };
     volumes.extend(situation.snapshot.volumes.iter().filter(is_orphaned));
-    volumes.retain(|volume| volume.reclaim_policy == "Retain" || situation.stranded_on(volume).is_none());
+    volumes.retain(|volume| {
+        volume.reclaim_policy == "Retain" || situation.stranded_on(volume).is_none()
+    });
     volumes
 }
 
-fn current_claims<'a>(situation: &Situation<'a>, member: &PodName) -> impl Iterator<Item = &'a Claim> {
-    let (names, namespace) = (situation.pod(member).map_or(&[][..], |pod| &pod.claims), situation.namespace());
+fn current_claims<'a>(
+    situation: &Situation<'a>,
+    member: &PodName,
+) -> impl Iterator<Item = &'a Claim> {
+    let (names, namespace) = (
+        situation.pod(member).map_or(&[][..], |pod| &pod.claims),
+        situation.namespace(),
+    );
     let is_used = move |claim: &&Claim| {
-        claim.meta.namespace == *namespace && names.iter().any(|(_, name)| name.0 == claim.meta.name)
+        claim.meta.namespace == *namespace
+            && names.iter().any(|(_, name)| name.0 == claim.meta.name)
     };
     situation.snapshot.claims.iter().filter(is_used)
 }
 
 /// The member must work with its new volumes. One that was removed has no row.
-fn check_member(situation: &Situation<'_>, member: &PodName, has_old_volumes: bool) -> Option<Objection> {
-    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
-    if let Some(claim) = current_claims(situation, member).find(|claim| claim.meta.deleting.is_some()) {
+fn check_member(
+    situation: &Situation<'_>,
+    member: &PodName,
+    has_old_volumes: bool,
+) -> Option<Objection> {
+    let row = situation
+        .database
+        .rows
+        .iter()
+        .find(|row| row.pod == *member)?;
+    if let Some(claim) =
+        current_claims(situation, member).find(|claim| claim.meta.deleting.is_some())
+    {
         let measured = format!("pvc/{} is terminating", claim.meta.name);
-        return Some(Rule::Claim.permanent(measured).limit("the member must keep its current volumes"));
+        return Some(
+            Rule::Claim
+                .permanent(measured)
+                .limit("the member must keep its current volumes"),
+        );
     }
     if row.state != PodState::Ready {
         let rule = "the member must be ready with its new volumes";
-        return Some(Rule::NotReady.transient(format!("{member} is not ready")).limit(rule));
+        return Some(
+            Rule::NotReady
+                .transient(format!("{member} is not ready"))
+                .limit(rule),
+        );
     }
     // A rebuilt member can be ready without its data.
-    let behind = has_rejoined(situation, member).objection().filter(|_| has_old_volumes)?;
-    Some(Rule::NotReady.transient(behind.measured).limit("the member must be in sync"))
+    let behind = has_rejoined(situation, member)
+        .objection()
+        .filter(|_| has_old_volumes)?;
+    Some(
+        Rule::NotReady
+            .transient(behind.measured)
+            .limit("the member must be in sync"),
+    )
 }
 
 fn check_unused(volume: &Volume) -> Option<Objection> {
     let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-    (volume.phase != "Released").then(|| Rule::Volume.permanent(measured).limit("only an unused volume can be deleted"))
+    (volume.phase != "Released").then(|| {
+        Rule::Volume
+            .permanent(measured)
+            .limit("only an unused volume can be deleted")
+    })
 }
 
 /// The node of a volume, if it is pinned to one that cannot erase it.
 fn lost_node(situation: &Situation<'_>, volume: &Volume) -> Option<NodeName> {
-    situation.pinned_node(volume).map(NodeName).filter(|node| !situation.node(node).is_some_and(Node::is_ready))
+    situation
+        .pinned_node(volume)
+        .map(NodeName)
+        .filter(|node| !situation.node(node).is_some_and(Node::is_ready))
 }
 
 fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
     let mut findings = situation.database.findings.iter();
-    let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
+    let finding = findings
+        .find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
     let rule = "the running members must have all data";
     Some(Rule::Diverged.permanent(finding.message()).limit(rule))
 }
 
-fn check_redundant(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Option<Objection> {
-    RetainedData::of(volume, &situation.snapshot.volumes).may_be_only_copy().then(|| {
-        let measured = contents_note(situation, member, volume);
-        Rule::Diverged
-            .permanent(measured)
-            .limit("its data must be known to exist elsewhere")
-            .hint("check that the database has all data, or back up the volume")
-    })
+fn check_redundant(
+    situation: &Situation<'_>,
+    member: &PodName,
+    volume: &Volume,
+) -> Option<Objection> {
+    RetainedData::of(volume, &situation.snapshot.volumes)
+        .may_be_only_copy()
+        .then(|| {
+            let measured = contents_note(situation, member, volume);
+            Rule::Diverged
+                .permanent(measured)
+                .limit("its data must be known to exist elsewhere")
+                .hint("check that the database has all data, or back up the volume")
+        })
 }
 
 /// What is on a volume, and how old it is.
 fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> String {
-    let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
-    let place = situation.pinned_node(volume).map(|node| format!(" on {node}")).unwrap_or_default();
+    let (name, size) = (
+        &volume.meta.name,
+        volume.capacity_bytes.map(bytes).unwrap_or_default(),
+    );
+    let place = situation
+        .pinned_node(volume)
+        .map(|node| format!(" on {node}"))
+        .unwrap_or_default();
     let age = volume.phase_since.map_or_else(
         || "it is unknown since when it is unused".to_owned(),
         |since| {
-            format!("it has been unused for {}", duration(situation.snapshot.taken_at.duration_since(since).as_secs()))
+            format!(
+                "it has been unused for {}",
+                duration(situation.snapshot.taken_at.duration_since(since).as_secs())
+            )
         },
     );
     format!(
@@ -179,32 +291,61 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
     let name = &volume.meta.name;
     if let Some(node) = situation.stranded_on(volume) {
         return Some(format!(
-            "pv/{name} is erased once Kubernetes has detached it from node/{node}, which takes minutes"
+            "pv/{name} is erased once Kubernetes has detached it from node/{node}, which takes \
+             minutes"
         ));
     }
     let why = lost_node(situation, volume).map(|node| format!("node/{node} is down or deleted"));
-    let why = why.or(volume.is_static.then(|| format!("pv/{name} has no provisioner")))?;
-    Some(format!("{why}: the data of pv/{name} is not erased from its disk"))
+    let why = why.or(volume
+        .is_static
+        .then(|| format!("pv/{name} has no provisioner")))?;
+    Some(format!(
+        "{why}: the data of pv/{name} is not erased from its disk"
+    ))
 }
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {
-    let claims_kept =
-        Check::ClaimsKept(current_claims(situation, member).map(|claim| ObjectRef::of(&claim.meta)).collect());
-    // If the member fails or loses a PVC during the prompt or before a `resume`, the old volume may have the only copy of its data.
+    let claims_kept = Check::ClaimsKept(
+        current_claims(situation, member)
+            .map(|claim| ObjectRef::of(&claim.meta))
+            .collect(),
+    );
+    // If the member fails or loses a PVC during the prompt or before a `resume`, the old volume may
+    // have the only copy of its data.
     let is_ready = |node: &NodeName| {
-        Check::Member(member.clone(), MemberIs::RunningOn { to: Some(node.clone()), claims: Vec::new() })
+        Check::Member(
+            member.clone(),
+            MemberIs::RunningOn {
+                to: Some(node.clone()),
+                claims: Vec::new(),
+            },
+        )
     };
     let orphaned = volume.is_static || lost_node(situation, volume).is_some();
-    let deleted = if orphaned { "the object" } else { "the data on" };
+    let deleted = if orphaned {
+        "the object"
+    } else {
+        "the data on"
+    };
     let volume_ref = ObjectRef::of(&volume.meta);
     let gone = Check::Volume(volume_ref.clone(), VolumeIs::Deleted);
     Step {
         when: When::Always,
-        requires: situation.node_of(member).map(is_ready).into_iter().chain([claims_kept]).collect(),
-        effect: Effect::DeleteVolume { volume: volume_ref, orphaned },
+        requires: situation
+            .node_of(member)
+            .map(is_ready)
+            .into_iter()
+            .chain([claims_kept])
+            .collect(),
+        effect: Effect::DeleteVolume {
+            volume: volume_ref,
+            orphaned,
+        },
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::from_iter(situation.stranded_on(volume).is_none().then_some(gone)),
-        undo: Undo::Impossible { why: format!("{deleted} pv/{} is deleted", volume.meta.name) },
+        undo: Undo::Impossible {
+            why: format!("{deleted} pv/{} is deleted", volume.meta.name),
+        },
         timeout: DELETE_VOLUME_TIMEOUT,
     }
 }
@@ -212,32 +353,60 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
 /// The nodes that have the out-of-service taint because of this member.
 fn tainted_nodes<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s Node> {
     let member_key = (situation.workload.meta.namespace.as_str(), member.as_str());
-    situation.snapshot.nodes.iter().filter(|node| node.out_of_service_for() == Some(member_key)).collect()
+    situation
+        .snapshot
+        .nodes
+        .iter()
+        .filter(|node| node.out_of_service_for() == Some(member_key))
+        .collect()
 }
 
 /// Refuses to remove the taint of a node that has not been ready for long enough.
-pub(in crate::planner) fn check_node_stable(situation: &Situation<'_>, uid: &crate::model::Uid) -> Option<Objection> {
-    let Some(node) = situation.snapshot.nodes.iter().find(|node| node.meta.uid == *uid) else {
-        return Some(Rule::Node.permanent("the node was deleted").limit("it must be Ready"));
+pub(in crate::planner) fn check_node_stable(
+    situation: &Situation<'_>,
+    uid: &crate::model::Uid,
+) -> Option<Objection> {
+    let Some(node) = situation
+        .snapshot
+        .nodes
+        .iter()
+        .find(|node| node.meta.uid == *uid)
+    else {
+        return Some(
+            Rule::Node
+                .permanent("the node was deleted")
+                .limit("it must be Ready"),
+        );
     };
     let name = &node.meta.name;
-    let rule =
-        format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
-    let objection = |kind, measured: String| Rule::Node.objection(kind, measured).limit(rule.as_str());
+    let rule = format!(
+        "the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its \
+         old pods"
+    );
+    let objection =
+        |kind, measured: String| Rule::Node.objection(kind, measured).limit(rule.as_str());
     if !node.is_ready() {
-        return Some(objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
-            "wait for it; only if its machine never returns, `{}`",
-            kubectl("delete node {}", &[name])
-        )));
+        return Some(
+            objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
+                "wait for it; only if its machine never returns, `{}`",
+                kubectl("delete node {}", &[name])
+            )),
+        );
     }
     let Some(since) = node.readiness().and_then(|ready| ready.since) else {
-        return Some(objection(ObjectionKind::Unknown, format!("it is unknown how long node/{name} has been ready")));
+        return Some(objection(
+            ObjectionKind::Unknown,
+            format!("it is unknown how long node/{name} has been ready"),
+        ));
     };
     let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
     let remaining = MIN_NODE_READY_SECONDS - seconds;
     (remaining > 0).then(|| {
-        objection(ObjectionKind::Transient, format!("node/{name} has been ready for {seconds} s"))
-            .hint(format!("try again in {remaining} s"))
+        objection(
+            ObjectionKind::Transient,
+            format!("node/{name} has been ready for {seconds} s"),
+        )
+        .hint(format!("try again in {remaining} s"))
     })
 }
 
@@ -248,10 +417,16 @@ fn remove_taint_step(node: &Node, member: &PodName) -> Step {
     Step {
         when: When::Always,
         requires: vec![Check::Node(node.clone(), NodeIs::Stable)],
-        effect: Effect::OutOfService { node: node.clone(), tainted: false, member: member.clone() },
+        effect: Effect::OutOfService {
+            node: node.clone(),
+            tainted: false,
+            member: member.clone(),
+        },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![untainted],
-        undo: Undo::NotNeeded { why: format!("node/{} is back", node.name) },
+        undo: Undo::NotNeeded {
+            why: format!("node/{} is back", node.name),
+        },
         timeout: REQUEST_TIMEOUT,
     }
 }

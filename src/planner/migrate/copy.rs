@@ -1,17 +1,18 @@
-//! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
+//! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs
+//! are bound to the new volumes.
 
 use super::rebuild::{is_redundant, source_claims};
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
-    eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase,
+    evict, eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::analyze::facts::Row;
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
-    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim, Relocation,
-    RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim,
+    Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
 
@@ -24,7 +25,8 @@ pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
 /// Timeout of the copy while the member runs.
 const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 
-/// Plans the migration of a member with at least one volume that is copied; the others are reattached.
+/// Plans the migration of a member with at least one volume that is copied; the others are
+/// reattached.
 pub(super) fn plan_copy(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -36,7 +38,8 @@ pub(super) fn plan_copy(
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
-            "only {} goes down, for the last copy and its restart; undone if it is not scheduled on {} within {} s",
+            "only {} goes down, for the last copy and its restart; undone if it is not scheduled \
+             on {} within {} s",
             member.row.pod, target.meta.name, request.copy.max_downtime_seconds
         ),
         retained_notes: retained_notes(situation, &relocation),
@@ -53,10 +56,15 @@ pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objec
     for (node, side) in [(member.node, "source"), (target, "target")] {
         let (name, architecture) = (&node.meta.name, node.meta.labels.get("kubernetes.io/arch"));
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
-            let measured =
-                format!("{side} node {name} has architecture {}", architecture.map_or("unknown", |word| word));
-            objections
-                .push(Rule::Unsupported.permanent(measured).limit("volumes can be copied only on amd64 and arm64"));
+            let measured = format!(
+                "{side} node {name} has architecture {}",
+                architecture.map_or("unknown", |word| word)
+            );
+            objections.push(
+                Rule::Unsupported
+                    .permanent(measured)
+                    .limit("volumes can be copied only on amd64 and arm64"),
+            );
         }
     }
     objections
@@ -70,15 +78,32 @@ pub(super) fn build_relocation(
     request: &Migrate,
 ) -> Relocation {
     let claims = member.copied().map(|volume| {
-        let template = situation.workload.claim_templates.iter().find(|one| one.name == volume.template);
-        let sizes =
-            [volume.claim.requested_bytes, volume.volume.capacity_bytes, template.and_then(|one| one.size_bytes)];
+        let template = situation
+            .workload
+            .claim_templates
+            .iter()
+            .find(|one| one.name == volume.template);
+        let sizes = [
+            volume.claim.requested_bytes,
+            volume.volume.capacity_bytes,
+            template.and_then(|one| one.size_bytes),
+        ];
         let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
-        let change = request.volume.as_ref().filter(|change| change.template == volume.template);
-        let class = situation.snapshot.classes.iter().find(|class| Some(&class.meta.name) == volume.class.as_ref());
+        let change = request
+            .volume
+            .as_ref()
+            .filter(|change| change.template == volume.template);
+        let class = situation
+            .snapshot
+            .classes
+            .iter()
+            .find(|class| Some(&class.meta.name) == volume.class.as_ref());
         let new = change.zip(class).map(|(change, class)| NewVolume {
             class: class.meta.name.clone(),
-            bytes: change.bytes.or(volume.claim.requested_bytes).unwrap_or(bytes),
+            bytes: change
+                .bytes
+                .or(volume.claim.requested_bytes)
+                .unwrap_or(bytes),
             is_retained: class.reclaim_policy == "Retain",
         });
         RelocatedClaim {
@@ -92,8 +117,9 @@ pub(super) fn build_relocation(
     });
     let empty = request.strategy == Strategy::Rebuild;
     // Replicas of other engines refuse to follow a primary that has started empty.
-    let resyncs =
-        empty || situation.engine.copies.follow_empty == FollowEmpty::Primary && situation.topology.has_manual_roles();
+    let resyncs = empty
+        || situation.engine.copies.follow_empty == FollowEmpty::Primary
+            && situation.topology.has_manual_roles();
     let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
     Relocation {
         member: member.row.pod.clone(),
@@ -114,8 +140,16 @@ pub(super) fn build_relocation(
 }
 
 fn relocation_node(node: &Node) -> RelocationNode {
-    let architecture = node.meta.labels.get("kubernetes.io/arch").cloned().unwrap_or_default();
-    RelocationNode { node: ObjectRef::of(&node.meta), architecture }
+    let architecture = node
+        .meta
+        .labels
+        .get("kubernetes.io/arch")
+        .cloned()
+        .unwrap_or_default();
+    RelocationNode {
+        node: ObjectRef::of(&node.meta),
+        architecture,
+    }
 }
 
 fn phases(
@@ -124,25 +158,58 @@ fn phases(
     relocation: &Relocation,
     request: &Migrate,
 ) -> Vec<Phase> {
-    let step =
-        |stage, why: &str, timeout| stage_step(stage, relocation, Undo::NotNeeded { why: why.to_owned() }, timeout);
+    let step = |stage, why: &str, timeout| {
+        stage_step(
+            stage,
+            relocation,
+            Undo::NotNeeded {
+                why: why.to_owned(),
+            },
+            timeout,
+        )
+    };
     let undone_by_discard = "the undo of an earlier step deletes the copy";
-    let (pod, limit) = (&relocation.member, Timeout::seconds(request.copy.max_downtime_seconds));
-    // Checked from the start, so that a long copy is not wasted on a run that a later step would stop.
+    let (pod, limit) = (
+        &relocation.member,
+        Timeout::seconds(request.copy.max_downtime_seconds),
+    );
+    // Checked from the start, so that a long copy is not wasted on a run that a later step would
+    // stop.
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     let mut maintenance = MaintenanceSteps::of(situation, member);
 
     let mut live = vec![
-        stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
-        stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
+        stage_step(
+            Stage::Protect,
+            relocation,
+            undo_by(Stage::Unprotect, relocation),
+            API_STAGE_TIMEOUT,
+        ),
+        stage_step(
+            Stage::Prepare,
+            relocation,
+            undo_by(Stage::Discard, relocation),
+            PREPARE_TIMEOUT,
+        ),
         step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
     ];
     live.append(&mut maintenance.before);
-    // Cordon only after the copy: a pod that restarts during the copy must be able to return to its node.
-    live.extend(block_node_steps(relocation, maintenance.rejoined_when.clone()));
+    // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
+    // node.
+    live.extend(block_node_steps(
+        relocation,
+        maintenance.rejoined_when.clone(),
+    ));
 
-    let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
-    let evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
+    let undo_note =
+        "the StatefulSet recreates the pod on the old volume once the node is schedulable";
+    let evict = evict(
+        situation,
+        member,
+        Some(NodeName(relocation.target.node.name.clone())),
+        request,
+        undo_note,
+    );
     let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
     let stopped = Phase {
         holds: eviction.undo.requires.clone(),
@@ -151,21 +218,43 @@ fn phases(
     };
     guard_sources(&mut eviction.undo, relocation);
 
-    let has_stopped = Check::Member(pod.clone(), MemberIs::Evicted { node: member.node.name(), stopped: true });
+    let has_stopped = Check::Member(
+        pod.clone(),
+        MemberIs::Evicted {
+            node: member.node.name(),
+            stopped: true,
+        },
+    );
     let is_down = Check::Member(pod.clone(), MemberIs::NotScheduled { terminating: None });
-    let final_pass = [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)].map(|(stage, check)| Step {
-        requires: vec![check, replicas.clone()],
-        ..step(stage, undone_by_discard, limit)
-    });
+    let final_pass =
+        [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)].map(|(stage, check)| Step {
+            requires: vec![check, replicas.clone()],
+            ..step(stage, undone_by_discard, limit)
+        });
 
-    // The swap reads the pod itself, between its requests. It may be the only way out, so it needs no more than the ordinal.
-    let exists =
-        Check::Set(SetHas::MinReplicas(member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1));
-    let mut swap = stopped.with([Step { requires: vec![exists], ..swap_step(situation, relocation, limit) }]);
+    // The swap reads the pod itself, between its requests. It may be the only way out, so it needs
+    // no more than the ordinal.
+    let exists = Check::Set(SetHas::MinReplicas(
+        member
+            .row
+            .ordinal
+            .saturating_sub(situation.workload.first_ordinal)
+            + 1,
+    ));
+    let mut swap = stopped.with([Step {
+        requires: vec![exists],
+        ..swap_step(situation, relocation, limit)
+    }]);
     let finish = situation.cleanup_command();
-    swap.undo.notes.push(format!("a volume that {pod} may have used is retained until `{finish}`"));
+    swap.undo.notes.push(format!(
+        "a volume that {pod} may have used is retained until `{finish}`"
+    ));
 
-    let unblock = step(Stage::UnblockNode, "the taint is temporary", API_STAGE_TIMEOUT);
+    let unblock = step(
+        Stage::UnblockNode,
+        "the taint is temporary",
+        API_STAGE_TIMEOUT,
+    );
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
     let after = maintenance.into_steps_after(&mut wait_ready);
     vec![
@@ -173,17 +262,26 @@ fn phases(
         eviction,
         stopped.with(final_pass).holding([replicas]),
         swap,
-        Phase { outage: Some(Outage::Down), ..Phase::of([unblock, wait_ready]) },
-        Phase::of(after.into_iter().chain([step(Stage::Finalize, "the old volume is kept", API_STAGE_TIMEOUT)])),
+        Phase {
+            outage: Some(Outage::Down),
+            ..Phase::of([unblock, wait_ready])
+        },
+        Phase::of(after.into_iter().chain([step(
+            Stage::Finalize,
+            "the old volume is kept",
+            API_STAGE_TIMEOUT,
+        )])),
     ]
 }
 
-/// Once a member that resyncs has stopped, it may start on its old volume only while the others still have their data.
+/// Once a member that resyncs has stopped, it may start on its old volume only while the others
+/// still have their data.
 pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
     if !relocation.sources.is_empty() {
-        undo.requires.push(Check::ClaimsKept(relocation.sources.clone()));
-        let note =
-            "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data";
+        undo.requires
+            .push(Check::ClaimsKept(relocation.sources.clone()));
+        let note = "the member then resyncs, which may overwrite its old volume: copy that first \
+                    if the others have lost data";
         undo.notes.push(note.to_owned());
     }
 }
@@ -191,26 +289,56 @@ pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
 /// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
 pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> Vec<Step> {
     if relocation.is_in_place() {
-        let unblock = Undo::by(relocate(Stage::UnblockNode, relocation), AppliedWhen::Idempotent, rejoined_when);
-        return vec![stage_step(Stage::BlockNode, relocation, unblock, START_TIMEOUT)];
+        let unblock = Undo::by(
+            relocate(Stage::UnblockNode, relocation),
+            AppliedWhen::Idempotent,
+            rejoined_when,
+        );
+        return vec![stage_step(
+            Stage::BlockNode,
+            relocation,
+            unblock,
+            START_TIMEOUT,
+        )];
     }
-    let allow_return = Undo::by(relocate(Stage::AllowReturn, relocation), AppliedWhen::Idempotent, rejoined_when);
+    let allow_return = Undo::by(
+        relocate(Stage::AllowReturn, relocation),
+        AppliedWhen::Idempotent,
+        rejoined_when,
+    );
     vec![
         stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
-        stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, relocation), PREPARE_TIMEOUT),
+        stage_step(
+            Stage::BlockNode,
+            relocation,
+            undo_by(Stage::UnblockNode, relocation),
+            PREPARE_TIMEOUT,
+        ),
     ]
 }
 
 pub(super) fn undo_by(stage: Stage, relocation: &Relocation) -> Undo {
-    Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new())
+    Undo::by(
+        relocate(stage, relocation),
+        AppliedWhen::Idempotent,
+        Vec::new(),
+    )
 }
 
 pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
-    Effect::Relocate { stage, relocation: Box::new(relocation.clone()) }
+    Effect::Relocate {
+        stage,
+        relocation: Box::new(relocation.clone()),
+    }
 }
 
 /// Builds the step for a stage. Stages detect their own progress, so they are idempotent.
-pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, timeout: Timeout) -> Step {
+pub(super) fn stage_step(
+    stage: Stage,
+    relocation: &Relocation,
+    undo: Undo,
+    timeout: Timeout,
+) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -222,31 +350,52 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, time
     }
 }
 
-/// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled on the target node, it may write there.
+/// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled
+/// on the target node, it may write there.
 fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeout) -> Step {
     let member = &relocation.member;
-    let why = match relocation.required_node().filter(|_| !relocation.is_in_place()) {
+    let why = match relocation
+        .required_node()
+        .filter(|_| !relocation.is_in_place())
+    {
         Some(target) => {
-            let (source, namespace) = (&relocation.source.node.name, &situation.workload.meta.namespace);
+            let (source, namespace) = (
+                &relocation.source.node.name,
+                &situation.workload.meta.namespace,
+            );
             let command = kubectl(
                 "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
                 &[source, member, source, namespace],
             );
             format!("new data exists only on {target}; the way back is `{command}`")
         }
-        None => format!("new data exists only on the new volume: migrate {member} back with its old class and size"),
+        None => format!(
+            "new data exists only on the new volume: migrate {member} back with its old class and \
+             size"
+        ),
     };
-    let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, timeout);
+    let mut step = stage_step(
+        Stage::Swap,
+        relocation,
+        Undo::NotNeeded { why: String::new() },
+        timeout,
+    );
     step.ensures.push(Check::Member(
         member.clone(),
-        MemberIs::ScheduledOn { to: relocation.required_node(), claims: claim_refs(relocation) },
+        MemberIs::ScheduledOn {
+            to: relocation.required_node(),
+            claims: claim_refs(relocation),
+        },
     ));
     let by = Reversal {
         effect: relocate(Stage::SwapBack, relocation),
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
     };
-    step.undo = Undo::PointOfNoReturn { by: Box::new(by), why };
+    step.undo = Undo::PointOfNoReturn {
+        by: Box::new(by),
+        why,
+    };
     step
 }
 
@@ -257,30 +406,53 @@ fn wait_ready_step(
     relocation: &Relocation,
     healthy_when: &[Check],
 ) -> Step {
-    let (pod_name, to) = (&relocation.member, NodeName(relocation.target.node.name.clone()));
-    let reattached = member.reattached().next().map(|_| member.reattached_check(situation, relocation.required_node()));
+    let (pod_name, to) = (
+        &relocation.member,
+        NodeName(relocation.target.node.name.clone()),
+    );
+    let reattached = member
+        .reattached()
+        .next()
+        .map(|_| member.reattached_check(situation, relocation.required_node()));
     let moved = Check::Member(
         pod_name.clone(),
-        MemberIs::RunningOn { to: relocation.required_node(), claims: claim_refs(relocation) },
+        MemberIs::RunningOn {
+            to: relocation.required_node(),
+            claims: claim_refs(relocation),
+        },
     );
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: relocate(Stage::AwaitMember, relocation),
         applied_when: AppliedWhen::Idempotent,
-        ensures: reattached.into_iter().chain([moved]).chain(healthy_when.iter().cloned()).collect(),
-        undo: Undo::NotNeeded { why: format!("{pod_name} stays on {to}") },
+        ensures: reattached
+            .into_iter()
+            .chain([moved])
+            .chain(healthy_when.iter().cloned())
+            .collect(),
+        undo: Undo::NotNeeded {
+            why: format!("{pod_name} stays on {to}"),
+        },
         timeout: START_TIMEOUT,
     }
 }
 
 fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
-    relocation.claims.iter().map(|one| one.claim.clone()).collect()
+    relocation
+        .claims
+        .iter()
+        .map(|one| one.claim.clone())
+        .collect()
 }
 
 fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<String> {
     let source = &relocation.source.node.name;
-    let place = if relocation.gated { String::new() } else { format!(" on {source}") };
+    let place = if relocation.gated {
+        String::new()
+    } else {
+        format!(" on {source}")
+    };
     let copied = relocation.claims.iter().map(|one| {
         let new = one
             .new
@@ -288,7 +460,8 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
             .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
             .unwrap_or_default();
         format!(
-            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until `{}` deletes it",
+            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until `{}` \
+             deletes it",
             one.claim.name,
             bytes(one.bytes),
             one.volume.name,
@@ -299,16 +472,39 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
 }
 
 /// Notes on the members that run on the node to which one moves.
-pub(super) fn neighbour_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &str) -> Vec<String> {
+pub(super) fn neighbour_notes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    target: &str,
+) -> Vec<String> {
     let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
-    let neighbours = situation.database.rows.iter().filter(|row| !is_on_target(member.row) && is_on_target(row));
-    neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod)).collect()
+    let neighbours = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| !is_on_target(member.row) && is_on_target(row));
+    neighbours
+        .map(|row| {
+            format!(
+                "{} runs on {target} too: a failure of that node takes both down",
+                row.pod
+            )
+        })
+        .collect()
 }
 
-fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
+fn notes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+) -> Vec<String> {
     reattach_notes(situation, member)
         .into_iter()
-        .chain(neighbour_notes(situation, member, &relocation.target.node.name))
+        .chain(neighbour_notes(
+            situation,
+            member,
+            &relocation.target.node.name,
+        ))
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()

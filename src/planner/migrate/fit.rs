@@ -1,4 +1,5 @@
-//! Approximates the scheduler: finds the nodes that could run a member with the volumes that are not copied.
+//! Approximates the scheduler: finds the nodes that could run a member with the volumes that are
+//! not copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +11,30 @@ use crate::phrase::few;
 use crate::planner::Situation;
 
 /// The nodes that could run the member.
-pub(super) fn candidates<'a>(situation: &'a Situation<'_>, member: &MemberVolumes<'_>) -> Vec<&'a Node> {
-    let fits = |node: &&Node| !is_source(member, node) && rejection_reasons(situation, member, node).is_empty();
+pub(super) fn candidates<'a>(
+    situation: &'a Situation<'_>,
+    member: &MemberVolumes<'_>,
+) -> Vec<&'a Node> {
+    let fits = |node: &&Node| {
+        !is_source(member, node) && rejection_reasons(situation, member, node).is_empty()
+    };
     situation.snapshot.nodes.iter().filter(fits).collect()
 }
 
 /// The node given with `--to`, if the scheduler has no other choice.
-pub(super) fn sole_candidate<'a>(requested_node: Option<&'a Node>, candidates: &[&Node]) -> Option<&'a Node> {
-    requested_node.filter(|requested_node| candidates.iter().all(|node| node.meta.uid == requested_node.meta.uid))
+pub(super) fn sole_candidate<'a>(
+    requested_node: Option<&'a Node>,
+    candidates: &[&Node],
+) -> Option<&'a Node> {
+    requested_node.filter(|requested_node| {
+        candidates
+            .iter()
+            .all(|node| node.meta.uid == requested_node.meta.uid)
+    })
 }
 
-/// Refuses if no node could run the member, or if the scheduler could choose a node other than `--to`.
+/// Refuses if no node could run the member, or if the scheduler could choose a node other than
+/// `--to`.
 pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -28,14 +42,20 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     let candidates = candidates(situation, member);
     let Some(requested_node) = requested_node else {
-        return if candidates.is_empty() { rejected_nodes(situation, member) } else { Vec::new() };
+        return if candidates.is_empty() {
+            rejected_nodes(situation, member)
+        } else {
+            Vec::new()
+        };
     };
     if is_source(member, requested_node) {
         return vec![target::already_on_node(member)];
     }
     let name = &requested_node.meta.name;
-    let mut objections: Vec<Objection> =
-        rejection_reasons(situation, member, requested_node).iter().map(|why| unsuitable_nodes(name, why)).collect();
+    let mut objections: Vec<Objection> = rejection_reasons(situation, member, requested_node)
+        .iter()
+        .map(|why| unsuitable_nodes(name, why))
+        .collect();
     let others: Vec<String> = candidates
         .iter()
         .filter(|node| node.meta.uid != requested_node.meta.uid)
@@ -43,7 +63,8 @@ pub(super) fn objections(
         .collect();
     if !others.is_empty() {
         let measured = format!("{} could also run {}", few(&others), member.row.pod);
-        let rule = format!("the scheduler chooses the node, so {name} must be the only eligible one");
+        let rule =
+            format!("the scheduler chooses the node, so {name} must be the only eligible one");
         objections.push(
             Rule::OtherNode
                 .permanent(measured)
@@ -55,18 +76,33 @@ pub(super) fn objections(
 }
 
 /// Lists why each other node cannot run the member, grouped by reason.
-pub(super) fn rejected_nodes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
+pub(super) fn rejected_nodes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+) -> Vec<Objection> {
     let mut reasons: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in situation.snapshot.nodes.iter().filter(|node| !is_source(member, node)) {
+    for node in situation
+        .snapshot
+        .nodes
+        .iter()
+        .filter(|node| !is_source(member, node))
+    {
         for why in rejection_reasons(situation, member, node) {
             reasons.entry(why).or_default().push(node.meta.name.clone());
         }
     }
     if reasons.is_empty() {
         let measured = format!("there is no node except {}", member.node.meta.name);
-        return vec![Rule::Target.permanent(measured).limit("the member needs another node")];
+        return vec![
+            Rule::Target
+                .permanent(measured)
+                .limit("the member needs another node"),
+        ];
     }
-    reasons.iter().map(|(why, nodes)| unsuitable_nodes(&few(nodes), why)).collect()
+    reasons
+        .iter()
+        .map(|(why, nodes)| unsuitable_nodes(&few(nodes), why))
+        .collect()
 }
 
 /// Refuses nodes that cannot run the member.
@@ -79,47 +115,89 @@ fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {
 }
 
 /// The reasons why a node cannot run the member.
-pub(super) fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
+pub(super) fn rejection_reasons(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    node: &Node,
+) -> Vec<String> {
     let mut reasons = scheduling_conflicts(situation, situation.workload, node, &[&member.row.pod]);
     reasons.extend(volume_conflicts(situation, member, node));
     reasons
 }
 
-/// The reasons why a node cannot run a pod of a StatefulSet once the `leaving` members have stopped, apart from its volumes.
+/// The reasons why a node cannot run a pod of a StatefulSet once the `leaving` members have
+/// stopped, apart from its volumes.
 pub(in crate::planner) fn scheduling_conflicts(
     situation: &Situation<'_>,
     set: &Workload,
     node: &Node,
     leaving: &[&PodName],
 ) -> Vec<String> {
-    scheduling::conflicts(situation.snapshot, set, node, leaving).iter().map(ToString::to_string).collect()
+    scheduling::conflicts(situation.snapshot, set, node, leaving)
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
-/// The reasons why the volumes that are not copied cannot be used on a node. The pod may have PVCs besides those of the templates.
-fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
-    let pod_claims = situation.pod(&member.row.pod).map(|pod| pod.claims.as_slice()).unwrap_or_default();
+/// The reasons why the volumes that are not copied cannot be used on a node. The pod may have PVCs
+/// besides those of the templates.
+fn volume_conflicts(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    node: &Node,
+) -> Vec<String> {
+    let pod_claims = situation
+        .pod(&member.row.pod)
+        .map(|pod| pod.claims.as_slice())
+        .unwrap_or_default();
     let affinity_conflict = |claim: &Claim| {
-        let volume = situation.snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+        let volume = situation
+            .snapshot
+            .volumes
+            .iter()
+            .find(|volume| Some(volume.name()) == claim.volume)?;
         let nodes = volume_nodes_hint(volume, node)?;
-        Some(format!("cannot use pv/{} of pvc/{}, which is pinned to {nodes}", volume.meta.name, claim.meta.name))
+        Some(format!(
+            "cannot use pv/{} of pvc/{}, which is pinned to {nodes}",
+            volume.meta.name, claim.meta.name
+        ))
     };
-    let is_kept = |claim: &&Claim| match member.volumes.iter().find(|volume| volume.claim.meta.uid == claim.meta.uid) {
+    let is_kept = |claim: &&Claim| match member
+        .volumes
+        .iter()
+        .find(|volume| volume.claim.meta.uid == claim.meta.uid)
+    {
         Some(volume) => !volume.is_replaced,
         None => {
             claim.meta.namespace == situation.workload.meta.namespace
                 && pod_claims.iter().any(|(_, name)| name.0 == claim.meta.name)
         }
     };
-    let mut reasons: Vec<String> =
-        situation.snapshot.claims.iter().filter(is_kept).filter_map(affinity_conflict).collect();
-    let drivers: BTreeSet<&str> =
-        member.reattached().filter_map(|member_volume| driver(situation, member, member_volume)).collect();
-    reasons.extend(drivers.into_iter().filter_map(|driver| driver_conflict(situation, member, node, driver)));
+    let mut reasons: Vec<String> = situation
+        .snapshot
+        .claims
+        .iter()
+        .filter(is_kept)
+        .filter_map(affinity_conflict)
+        .collect();
+    let drivers: BTreeSet<&str> = member
+        .reattached()
+        .filter_map(|member_volume| driver(situation, member, member_volume))
+        .collect();
+    reasons.extend(
+        drivers
+            .into_iter()
+            .filter_map(|driver| driver_conflict(situation, member, node, driver)),
+    );
     reasons
 }
 
 /// The driver that attaches or mounts a volume; `None` if Kubernetes itself does.
-fn driver<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'s>, volume: &MemberVolume<'s>) -> Option<&'s str> {
+fn driver<'s>(
+    situation: &'s Situation<'_>,
+    member: &MemberVolumes<'s>,
+    volume: &MemberVolume<'s>,
+) -> Option<&'s str> {
     match member.attachment(situation, volume) {
         Some(attachment) => Some(&attachment.driver),
         None => volume.volume.driver(),
@@ -127,26 +205,51 @@ fn driver<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'s>, volume: 
 }
 
 /// Why a driver cannot attach the member's volumes to a node.
-fn driver_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node, name: &str) -> Option<String> {
+fn driver_conflict(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    node: &Node,
+    name: &str,
+) -> Option<String> {
     let snapshot = situation.snapshot;
-    let drivers = snapshot.csi_nodes.iter().find(|one| one.meta.name == node.meta.name).map(|one| &one.drivers);
-    let Some(CsiDriver { limit, .. }) = drivers.into_iter().flatten().find(|one| one.name == name) else {
+    let drivers = snapshot
+        .csi_nodes
+        .iter()
+        .find(|one| one.meta.name == node.meta.name)
+        .map(|one| &one.drivers);
+    let Some(CsiDriver { limit, .. }) = drivers.into_iter().flatten().find(|one| one.name == name)
+    else {
         return Some(format!("no CSI driver {name}"));
     };
     let limit = usize::try_from((*limit)?).ok()?;
-    let attached: Vec<_> =
-        snapshot.attachments.iter().filter(|one| one.driver == name && one.node == node.name()).collect();
+    let attached: Vec<_> = snapshot
+        .attachments
+        .iter()
+        .filter(|one| one.driver == name && one.node == node.name())
+        .collect();
     let needs_attaching = |volume: &&MemberVolume<'_>| {
         driver(situation, member, volume) == Some(name)
-            && !attached.iter().any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
+            && !attached
+                .iter()
+                .any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
     };
     let more = member.reattached().filter(needs_attaching).count();
-    (attached.len() + more > limit)
-        .then(|| format!("volume limit of {name} reached ({} of {limit} attached)", attached.len()))
+    (attached.len() + more > limit).then(|| {
+        format!(
+            "volume limit of {name} reached ({} of {limit} attached)",
+            attached.len()
+        )
+    })
 }
 
 /// A note that the scheduler chooses the node.
 pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> String {
-    let names: Vec<String> = candidates.iter().map(|node| node.meta.name.clone()).collect();
-    format!("the scheduler chooses the node: {} could run {member}", few(&names))
+    let names: Vec<String> = candidates
+        .iter()
+        .map(|node| node.meta.name.clone())
+        .collect();
+    format!(
+        "the scheduler chooses the node: {} could run {member}",
+        few(&names)
+    )
 }

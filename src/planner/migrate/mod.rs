@@ -1,5 +1,6 @@
-//! Plans a migration. Volumes that are pinned to the member's node are copied: first while the member runs, then the last changes
-//! while it is down. Volumes that other nodes can use are reattached.
+//! Plans a migration. Volumes that are pinned to the member's node are copied: first while the
+//! member runs, then the last changes while it is down. Volumes that other nodes can use are
+//! reattached.
 
 mod claims;
 mod cleanup;
@@ -27,8 +28,9 @@ use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
 pub use crate::plan::Strategy;
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef, OnFailure, Outage, Phase,
-    Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
+    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef,
+    OnFailure, Outage, Phase, Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo,
+    UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
@@ -56,7 +58,8 @@ pub struct Migrate {
     pub strategy: Strategy,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
-    /// Whether the member is planned as the replica that a switchover will have made it. Such a plan is only shown.
+    /// Whether the member is planned as the replica that a switchover will have made it. Such a
+    /// plan is only shown.
     pub is_demoted_first: bool,
     /// Whether the user can be asked to type the confirmations of the plan.
     pub interactive: bool,
@@ -96,16 +99,26 @@ pub fn migrate(
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
     let is_rebuild = request.strategy == Strategy::Rebuild;
-    let verb = if is_rebuild && request.may_stay { "rebuild" } else { "migrate" };
-    let refused = |objections| Refusal { operation: format!("{}, {verb} {pod_name}", situation.display()), objections };
-    let member =
-        MemberVolumes::for_request(situation, pod_name, request).map_err(|objection| refused(vec![objection]))?;
+    let verb = if is_rebuild && request.may_stay {
+        "rebuild"
+    } else {
+        "migrate"
+    };
+    let refused = |objections| Refusal {
+        operation: format!("{}, {verb} {pod_name}", situation.display()),
+        objections,
+    };
+    let member = MemberVolumes::for_request(situation, pod_name, request)
+        .map_err(|objection| refused(vec![objection]))?;
     let objections = strategy::objections(&member, request.strategy);
     if !objections.is_empty() {
         return Err(refused(objections));
     }
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
-    let move_kind = MoveKind { is_demoted_first: request.is_demoted_first, ..MoveKind::of(&member, is_rebuild) };
+    let move_kind = MoveKind {
+        is_demoted_first: request.is_demoted_first,
+        ..MoveKind::of(&member, is_rebuild)
+    };
     let mut objections = objections::objections(situation, &member, to, move_kind);
     if !move_kind.node_off && !is_rebuild {
         objections.extend(maintenance::objections(situation, &member));
@@ -114,7 +127,15 @@ pub fn migrate(
         objections.extend(copy::objections(&member, target));
     }
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
-    let MoveSteps { to, summary, retained_notes, notes, confirmations, max_downtime, phases } = match to {
+    let MoveSteps {
+        to,
+        summary,
+        retained_notes,
+        notes,
+        confirmations,
+        max_downtime,
+        phases,
+    } = match to {
         Destination::Node(target) if is_rebuild => {
             let may_change_role = accepted.iter().any(|one| one.rule == Rule::RoleReset);
             rebuild::plan_rebuild(situation, &member, target, request, may_change_role)
@@ -128,26 +149,51 @@ pub fn migrate(
         }
     };
     if let Some(off) = confirmations.first().filter(|_| !request.interactive) {
-        let rule = "the node must be off: a pod that still runs there would keep its clients and its volumes";
+        let rule = "the node must be off: a pod that still runs there would keep its clients and \
+                    its volumes";
         let unconfirmed = node_off_unconfirmed(&off.word, pod_name.as_str(), rule);
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
-    let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };
+    let goal = Goal::Migrate {
+        pod: pod_name.clone(),
+        from: member.node.name(),
+        to,
+        empty: is_rebuild,
+    };
     let is_cordoned = phases.iter().flat_map(|phase| &phase.steps).any(|step| {
-        matches!(step.effect, Effect::Cordon { cordoned: true, .. } | Effect::Relocate { stage: Stage::Cordon, .. })
+        matches!(
+            step.effect,
+            Effect::Cordon { cordoned: true, .. }
+                | Effect::Relocate {
+                    stage: Stage::Cordon,
+                    ..
+                }
+        )
     }) || member.node.unschedulable;
-    let cleanup_notes =
-        retained_notes.iter().cloned().chain(stays_cordoned_note(&member).filter(|_| is_cordoned)).collect();
+    let cleanup_notes = retained_notes
+        .iter()
+        .cloned()
+        .chain(stays_cordoned_note(&member).filter(|_| is_cordoned))
+        .collect();
     let notes = [retained_notes, notes].concat();
-    let mut plan =
-        Plan { summary, notes, cleanup_notes, confirmations, max_downtime, ..situation.plan(id, now, goal, accepted) }
-            .with_phases(phases);
+    let mut plan = Plan {
+        summary,
+        notes,
+        cleanup_notes,
+        confirmations,
+        max_downtime,
+        ..situation.plan(id, now, goal, accepted)
+    }
+    .with_phases(phases);
     for step in plan.steps_mut() {
-        // The undo must remove the copy and the taint even if the member was scaled away, and never becomes ready.
+        // The undo must remove the copy and the taint even if the member was scaled away, and never
+        // becomes ready.
         if let Undo::Reverse(reversal) = &mut step.undo {
             for check in &mut reversal.ensures {
                 *check = Check::Unless {
-                    exception: Box::new(Check::Set(SetHas::FewerReplicas(situation.workload.replicas))),
+                    exception: Box::new(Check::Set(SetHas::FewerReplicas(
+                        situation.workload.replicas,
+                    ))),
                     check: Box::new(check.clone()),
                 };
             }
@@ -156,34 +202,57 @@ pub fn migrate(
     Ok(plan)
 }
 
-/// Applies `--volume` to a run that is resumed. A member that gets its copy back restarts once more, so the checks before its first
-/// start apply until the end.
+/// Applies `--volume` to a run that is resumed. A member that gets its copy back restarts once
+/// more, so the checks before its first start apply until the end.
 pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
     plan.volume = volume.or(plan.volume);
-    let swap = plan.point_of_no_return().and_then(|step| plan.phase_of(step)).cloned();
+    let swap = plan
+        .point_of_no_return()
+        .and_then(|step| plan.phase_of(step))
+        .cloned();
     if let (Some(swap), Some(VolumeChoice::New)) = (swap, plan.volume) {
-        for later in plan.phases.iter_mut().skip_while(|phase| **phase != swap).skip(1) {
+        for later in plan
+            .phases
+            .iter_mut()
+            .skip_while(|phase| **phase != swap)
+            .skip(1)
+        {
             later.holds.extend(swap.holds.clone());
-            later.holds_after_absence.extend(swap.holds_after_absence.clone());
+            later
+                .holds_after_absence
+                .extend(swap.holds_after_absence.clone());
         }
     }
     plan
 }
 
-/// The phase that evicts a member. If that may be the primary, nobody must have promoted another one before it starts again.
+/// The phase that evicts a member. If that may be the primary, nobody must have promoted another
+/// one before it starts again.
 fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: Step) -> Phase {
     let restores = no_other_primary(situation, member).map(|_| member.row.pod.clone());
-    let requires = Vec::from_iter(restores.clone().map(|pod| Check::Roles(RolesHave::NoSuccessorOf(pod))));
+    let requires = Vec::from_iter(
+        restores
+            .clone()
+            .map(|pod| Check::Roles(RolesHave::NoSuccessorOf(pod))),
+    );
     Phase {
         holds_after_absence: roles_known(situation, member),
-        undo: UndoRules { requires, restores, ..UndoRules::default() },
+        undo: UndoRules {
+            requires,
+            restores,
+            ..UndoRules::default()
+        },
         ..downtime_phase([evict])
     }
 }
 
 /// Steps while the member is down. If one fails, the member starts again as it was.
 fn downtime_phase(steps: impl IntoIterator<Item = Step>) -> Phase {
-    Phase { outage: Some(Outage::Down), on_failure: OnFailure::RollBack, ..Phase::of(steps) }
+    Phase {
+        outage: Some(Outage::Down),
+        on_failure: OnFailure::RollBack,
+        ..Phase::of(steps)
+    }
 }
 
 /// Before a member that may be the primary is started, an unknown role counts as a primary.
@@ -199,7 +268,8 @@ fn roles_known(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Che
 enum Destination<'a> {
     /// The node on which the new volumes are created.
     Node(&'a Node),
-    /// The scheduler chooses, because all volumes are reattached. Contains the node of `--to`, if given.
+    /// The scheduler chooses, because all volumes are reattached. Contains the node of `--to`, if
+    /// given.
     SchedulerChoice(Option<&'a Node>),
 }
 
@@ -218,14 +288,21 @@ struct MoveSteps {
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     let node = ObjectRef::of(&member.node.meta);
     let check = |cordoned| Check::Node(node.clone(), NodeIs::Cordoned(cordoned));
-    let effect = |cordoned| Effect::Cordon { node: node.clone(), cordoned };
+    let effect = |cordoned| Effect::Cordon {
+        node: node.clone(),
+        cordoned,
+    };
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: effect(true),
         applied_when: AppliedWhen::Observed(check(true)),
         ensures: Vec::new(),
-        undo: Undo::by(effect(false), AppliedWhen::Observed(check(false)), healthy_when),
+        undo: Undo::by(
+            effect(false),
+            AppliedWhen::Observed(check(false)),
+            healthy_when,
+        ),
         timeout: START_TIMEOUT,
     }
 }
@@ -240,18 +317,31 @@ fn evict(
 ) -> Step {
     Step {
         when: When::UnlessApplied,
-        requires: std::iter::once(Check::Safe(SafeTo::Move { pod: member.row.pod.clone(), to }))
-            .chain(no_other_primary(situation, member))
-            .collect(),
-        effect: Effect::Evict { pod: member.pod.clone() },
+        requires: std::iter::once(Check::Safe(SafeTo::Move {
+            pod: member.row.pod.clone(),
+            to,
+        }))
+        .chain(no_other_primary(situation, member))
+        .collect(),
+        effect: Effect::Evict {
+            pod: member.pod.clone(),
+        },
         applied_when: AppliedWhen::Observed(Check::Member(
             member.row.pod.clone(),
-            MemberIs::Evicted { node: member.node.name(), stopped: false },
+            MemberIs::Evicted {
+                node: member.node.name(),
+                stopped: false,
+            },
         )),
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
-        undo: Undo::NotNeeded { why: undo_note.to_owned() },
-        timeout: request.copy.evict_timeout.unwrap_or_else(|| Timeout::seconds(situation.pod_stop_seconds())),
+        undo: Undo::NotNeeded {
+            why: undo_note.to_owned(),
+        },
+        timeout: request
+            .copy
+            .evict_timeout
+            .unwrap_or_else(|| Timeout::seconds(situation.pod_stop_seconds())),
     }
 }
 
@@ -259,7 +349,8 @@ fn evict(
 fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<String> {
     let source = &member.node.meta.name;
     let uncordon = crate::phrase::kubectl("uncordon {}", &[&source]);
-    (!member.stays).then(|| format!("{source} stays cordoned: run `{uncordon}` to make it schedulable again"))
+    (!member.stays)
+        .then(|| format!("{source} stays cordoned: run `{uncordon}` to make it schedulable again"))
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
@@ -268,16 +359,28 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let empty_dirs = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
-        .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod", volume.name));
+        .map(|volume| {
+            format!(
+                "the data of {pod_name} in emptyDir {} is deleted with the pod",
+                volume.name
+            )
+        });
     let mut notes: Vec<String> = empty_dirs
         .chain(situation.restart_note())
         .chain(super::outage_note(situation, &member.row.pod))
         .chain(super::redundancy_note(situation, &member.row.pod))
         .collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
-        notes.push("do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned());
+        notes.push(
+            "do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned(),
+        );
     }
-    if member.row.sessions.value().is_some_and(|sessions| sessions.total() > 0) {
+    if member
+        .row
+        .sessions
+        .value()
+        .is_some_and(|sessions| sessions.total() > 0)
+    {
         notes.push(format!("client sessions on {pod_name} are disconnected"));
     }
     notes
@@ -287,25 +390,42 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
 fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
     let source = &member.node.meta.name;
     let note = |member_volume: &MemberVolume<'_>| {
-        let (claim, volume) = (&member_volume.claim.meta.name, &member_volume.volume.meta.name);
+        let (claim, volume) = (
+            &member_volume.claim.meta.name,
+            &member_volume.volume.meta.name,
+        );
         match member.attachment(situation, member_volume) {
-            Some(attachment) => format!("pvc/{claim} is reattached: {} detaches it from {source}", attachment.driver),
+            Some(attachment) => format!(
+                "pvc/{claim} is reattached: {} detaches it from {source}",
+                attachment.driver
+            ),
             None => {
-                format!("pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without a VolumeAttachment")
+                format!(
+                    "pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without a \
+                     VolumeAttachment"
+                )
             }
         }
     };
     member.reattached().map(note).collect()
 }
 
-/// Returns the check that no other member was promoted. It is needed if this member may be the primary, because it would restart
-/// as a second primary.
+/// Returns the check that no other member was promoted. It is needed if this member may be the
+/// primary, because it would restart as a second primary.
 fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Check> {
     let pod = &member.row.pod;
-    let mut others = situation.topology.members.iter().filter(|one| one.pod != *pod);
+    let mut others = situation
+        .topology
+        .members
+        .iter()
+        .filter(|one| one.pod != *pod);
     let may_be_primary = situation.topology.primaries().all(|one| one.pod == *pod)
         && member.row.role.value() != Some(&Role::Replica)
         && others.any(|one| one.role.value() == Some(&Role::Replica));
-    (may_be_primary && situation.topology.has_manual_roles())
-        .then(|| Check::Roles(RolesHave::NoPrimaryExcept { pods: vec![pod.clone()], unless_managed: true }))
+    (may_be_primary && situation.topology.has_manual_roles()).then(|| {
+        Check::Roles(RolesHave::NoPrimaryExcept {
+            pods: vec![pod.clone()],
+            unless_managed: true,
+        })
+    })
 }

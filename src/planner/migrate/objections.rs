@@ -27,7 +27,8 @@ impl MoveKind {
         Self {
             is_rebuild,
             is_demoted_first: false,
-            node_off: member.is_absent || !member.node.is_ready() && !is_rebuild && member.reattaches_all(),
+            node_off: member.is_absent
+                || !member.node.is_ready() && !is_rebuild && member.reattaches_all(),
         }
     }
 }
@@ -42,25 +43,44 @@ pub(super) fn objections(
     let mut objections = Vec::new();
     objections.extend(check_not_deleting(situation));
     objections.extend(check_owner(situation));
-    objections.extend(check_autoscalers(situation, "the StatefulSet must not be scaled during the migration"));
-    // A rollout waits for a member that is absent, and its next pod may get the new revision in any case.
+    objections.extend(check_autoscalers(
+        situation,
+        "the StatefulSet must not be scaled during the migration",
+    ));
+    // A rollout waits for a member that is absent, and its next pod may get the new revision in any
+    // case.
     if !member.is_absent {
         objections.extend(check_rollout(situation));
     }
     objections.extend(check_tolerations(situation, to, move_kind));
-    objections.extend(check_host_paths(situation).into_iter().filter(|_| !member.stays));
+    objections.extend(
+        check_host_paths(situation)
+            .into_iter()
+            .filter(|_| !member.stays),
+    );
     objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
-        Destination::SchedulerChoice(requested_node) => fit::objections(situation, member, requested_node),
+        Destination::SchedulerChoice(requested_node) => {
+            fit::objections(situation, member, requested_node)
+        }
     });
     objections.extend(target::source_objections(member));
     objections.extend(check_primary_has_data(situation));
-    objections.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
+    objections.extend(
+        member
+            .volumes
+            .iter()
+            .flat_map(|volume| claims::objections(situation, member, volume)),
+    );
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
     }
     if move_kind.node_off {
-        objections.extend(unreachable::objections(situation, member).into_iter().filter(|_| !member.is_absent));
+        objections.extend(
+            unreachable::objections(situation, member)
+                .into_iter()
+                .filter(|_| !member.is_absent),
+        );
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
         objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
@@ -72,8 +92,14 @@ pub(super) fn objections(
 
 fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
     situation.topology.primaries().next()?;
-    let finding = situation.database.findings.iter().find(|one| one.code == Code::PrimaryRestartsEmpty)?;
-    let objection = Rule::Diverged.permanent(finding.message()).limit(&finding.why);
+    let finding = situation
+        .database
+        .findings
+        .iter()
+        .find(|one| one.code == Code::PrimaryRestartsEmpty)?;
+    let objection = Rule::Diverged
+        .permanent(finding.message())
+        .limit(&finding.why);
     Some(objection.hint("back up the volumes of the members that are down"))
 }
 
@@ -88,41 +114,75 @@ pub(in crate::planner) fn recheck(
         Ok(member) => member,
         Err(objection) => return vec![objection],
     };
-    plan.stage(Stage::Swap).inspect(|(_, relocation)| member.apply(relocation));
+    plan.stage(Stage::Swap)
+        .inspect(|(_, relocation)| member.apply(relocation));
     if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
-        let measured = format!("another user has removed the taint from node/{}", member.node.meta.name);
-        return vec![Rule::Changed.permanent(measured).limit("the member must not start there again")];
+        let measured = format!(
+            "another user has removed the taint from node/{}",
+            member.node.meta.name
+        );
+        return vec![
+            Rule::Changed
+                .permanent(measured)
+                .limit("the member must not start there again"),
+        ];
     }
-    let was_redundant = plan.stage(Stage::Swap).is_some_and(|(_, one)| one.empty && !one.may_have_diverged);
+    let was_redundant = plan
+        .stage(Stage::Swap)
+        .is_some_and(|(_, one)| one.empty && !one.may_have_diverged);
     if was_redundant && member.row.role.value().is_none() {
-        let (measured, rule) =
-            (format!("{pod_name} no longer responds"), "the plan is for a member whose data can be compared");
+        let (measured, rule) = (
+            format!("{pod_name} no longer responds"),
+            "the plan is for a member whose data can be compared",
+        );
         return vec![Rule::History.transient(measured).limit(rule)];
     }
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
             let measured = format!("volumes of {pod_name} are now pinned to its node");
-            vec![Rule::Volume.permanent(measured).limit("the new node must be able to use them")]
+            vec![
+                Rule::Volume
+                    .permanent(measured)
+                    .limit("the new node must be able to use them"),
+            ]
         }
         (Ok(destination), _) => {
             let is_rebuild = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            plan.overrides().remaining(objections(situation, &member, destination, MoveKind::of(&member, is_rebuild)))
+            plan.overrides().remaining(objections(
+                situation,
+                &member,
+                destination,
+                MoveKind::of(&member, is_rebuild),
+            ))
         }
         (Err(objections), _) => objections,
     }
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
+    let owner = situation
+        .database
+        .head
+        .owner
+        .as_ref()
+        .filter(|owner| owner.reverts && !owner.is_gitops)?;
     Some(
         Rule::Operator
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .limit("an operator has its own procedure for moving members, and may react while the pod is down"),
+            .limit(
+                "an operator has its own procedure for moving members, and may react while the pod \
+                 is down",
+            ),
     )
 }
 
-/// The cordon must keep the pod off its old node: during a copy until the PVCs have their new volumes, otherwise permanently.
-fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: MoveKind) -> Option<Objection> {
+/// The cordon must keep the pod off its old node: during a copy until the PVCs have their new
+/// volumes, otherwise permanently.
+fn check_tolerations(
+    situation: &Situation<'_>,
+    to: Destination<'_>,
+    move_kind: MoveKind,
+) -> Option<Objection> {
     let scheduling = &situation.workload.template.scheduling;
     // A node that is off is not cordoned: nothing can start on it.
     if move_kind.node_off {
@@ -158,23 +218,32 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     (member.row.state != PodState::Ready).then(|| {
         let measured = format!("{} is not ready", member.row.pod);
-        Rule::MovedUnready.transient(measured).hint("fix it first, unless it cannot start on its current node")
+        Rule::MovedUnready
+            .transient(measured)
+            .hint("fix it first, unless it cannot start on its current node")
     })
 }
 
 fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let set = situation.workload;
     let covers_pods = |pdb: &&Pdb| {
-        pdb.meta.namespace == set.meta.namespace && pdb.has_selector && pdb.selector.matches(&set.template.labels)
+        pdb.meta.namespace == set.meta.namespace
+            && pdb.has_selector
+            && pdb.selector.matches(&set.template.labels)
     };
     let pdbs: Vec<&Pdb> = situation.snapshot.pdbs.iter().filter(covers_pods).collect();
-    let is_unready = situation.pod(&member.row.pod).is_some_and(|pod| pod.phase == "Running" && !pod.is_ready());
+    let is_unready = situation
+        .pod(&member.row.pod)
+        .is_some_and(|pod| pod.phase == "Running" && !pod.is_ready());
     if let [pdb] = pdbs[..]
         && is_unready
         && pdb.current_healthy < pdb.desired_healthy
         && !pdb.always_evicts_unready
     {
-        let measured = format!("pdb/{} has too few healthy pods, and protects the others too", pdb.meta.name);
+        let measured = format!(
+            "pdb/{} has too few healthy pods, and protects the others too",
+            pdb.meta.name
+        );
         let patch = r#"patch pdb {} -n {} --type merge -p '{"spec":{"unhealthyPodEvictionPolicy":"AlwaysAllow"}}'"#;
         let hint = format!(
             "let it release pods that are not ready: `{}`",
@@ -185,7 +254,11 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
     let names: Vec<&str> = pdbs.iter().map(|one| one.meta.name.as_str()).collect();
     (names.len() > 1).then(|| {
         Rule::Pdb
-            .permanent(format!("{} PDBs cover the pods: {}", names.len(), names.join(", ")))
+            .permanent(format!(
+                "{} PDBs cover the pods: {}",
+                names.len(),
+                names.join(", ")
+            ))
             .limit("a pod with more than one PDB cannot be evicted")
     })
 }
@@ -193,11 +266,18 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
 fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
     match why_primary_stays(situation, primary, &Overrides::default()) {
         Some(why) => format!("a switchover is not possible: {why}"),
-        None => format!("`{}` shows whether a switchover is possible", situation.command("promote", " --dry-run")),
+        None => format!(
+            "`{}` shows whether a switchover is possible",
+            situation.command("promote", " --dry-run")
+        ),
     }
 }
 
-fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, move_kind: MoveKind) -> Vec<Objection> {
+fn check_safe_to_stop(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    move_kind: MoveKind,
+) -> Vec<Objection> {
     let how = match (move_kind.is_rebuild, move_kind.node_off) {
         // Nothing is stopped, and the old volumes are not used again.
         (true, true) => return lower_ordinals(situation, member),
@@ -218,9 +298,13 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
         } else {
             one.rule
         };
-        one.under(rule).hint(switchover_hint(situation, &member.row.pod))
+        one.under(rule)
+            .hint(switchover_hint(situation, &member.row.pod))
     };
-    may_stop(situation, member.row, how, move_kind.is_demoted_first).into_iter().map(with_hint).collect()
+    may_stop(situation, member.row, how, move_kind.is_demoted_first)
+        .into_iter()
+        .map(with_hint)
+        .collect()
 }
 
 /// With `OrderedReady`, a member gets no new pod while a lower ordinal is down.

@@ -1,12 +1,17 @@
-//! Plans the migration of a member whose node is powered off. With the out-of-service taint, Kubernetes force-deletes the pods of
-//! the node and detaches their volumes without its kubelet, and the scheduler chooses another node for the member.
+//! Plans the migration of a member whose node is powered off. With the out-of-service taint,
+//! Kubernetes force-deletes the pods of the node and detaches their volumes without its kubelet,
+//! and the scheduler chooses another node for the member.
 
 use super::reattach::wait_reattached_step;
-use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable};
+use super::{
+    MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable,
+};
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, list};
-use crate::plan::{AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When,
+};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 
@@ -26,11 +31,23 @@ pub(super) fn plan_out_of_service(
     let already_tainted = member.node.is_out_of_service();
     let unready = other_unready_members(situation, member);
     // Other members that are not ready may be on the same node: the plan does not wait for them.
-    let healthy_when = if unready.is_empty() { all_healthy(situation, member) } else { Vec::new() };
-    let taint = (!already_tainted).then(|| add_taint_phase(situation, member, requested_node.map(Node::name)));
-    let wait = Phase::of([wait_reattached_step(situation, member, sole_candidate, healthy_when)]);
+    let healthy_when = if unready.is_empty() {
+        all_healthy(situation, member)
+    } else {
+        Vec::new()
+    };
+    let taint = (!already_tainted)
+        .then(|| add_taint_phase(situation, member, requested_node.map(Node::name)));
+    let wait = Phase::of([wait_reattached_step(
+        situation,
+        member,
+        sole_candidate,
+        healthy_when,
+    )]);
     let mut notes = if already_tainted {
-        vec![format!("{source} already has the out-of-service taint: this plan only waits")]
+        vec![format!(
+            "{source} already has the out-of-service taint: this plan only waits"
+        )]
     } else {
         taint_notes(situation, member)
     };
@@ -50,24 +67,43 @@ pub(super) fn plan_out_of_service(
     MoveSteps {
         to: sole_candidate.map(Node::name),
         summary: format!(
-            "{pod_name} is down with {source}; the taint makes Kubernetes force-delete the pods there, and detach their volumes"
+            "{pod_name} is down with {source}; the taint makes Kubernetes force-delete the pods \
+             there, and detach their volumes"
         ),
         retained_notes: Vec::from_iter((!already_tainted).then(|| {
-            format!("{source} keeps the taint; when it is back, remove that with `{}`", situation.cleanup_command())
+            format!(
+                "{source} keeps the taint; when it is back, remove that with `{}`",
+                situation.cleanup_command()
+            )
         })),
         notes,
-        confirmations: if already_tainted { Vec::new() } else { vec![node_off_confirmation(source)] },
+        confirmations: if already_tainted {
+            Vec::new()
+        } else {
+            vec![node_off_confirmation(source)]
+        },
         max_downtime: None,
         phases: taint.into_iter().chain([wait]).collect(),
     }
 }
 
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
-fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Phase {
+fn add_taint_phase(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    to: Option<NodeName>,
+) -> Phase {
     let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
     let check = |tainted| Check::Node(node.clone(), NodeIs::OutOfService(tainted));
-    let effect = |tainted| Effect::OutOfService { node: node.clone(), tainted, member: pod_name.clone() };
-    let safe_to_move = Check::Safe(SafeTo::Move { pod: pod_name.clone(), to });
+    let effect = |tainted| Effect::OutOfService {
+        node: node.clone(),
+        tainted,
+        member: pod_name.clone(),
+    };
+    let safe_to_move = Check::Safe(SafeTo::Move {
+        pod: pod_name.clone(),
+        to,
+    });
     let still_unreachable = unreachable::last_heartbeat(situation, member.node)
         .map(|since| Check::Node(node.clone(), NodeIs::SilentSince(since)));
     let step = Step {
@@ -79,10 +115,17 @@ fn add_taint_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Op
         effect: effect(true),
         applied_when: AppliedWhen::Observed(check(true)),
         ensures: vec![check(true)],
-        undo: Undo::by(effect(false), AppliedWhen::Observed(check(false)), vec![check(false)]),
+        undo: Undo::by(
+            effect(false),
+            AppliedWhen::Observed(check(false)),
+            vec![check(false)],
+        ),
         timeout: REQUEST_TIMEOUT,
     };
-    Phase { holds_after_absence: super::roles_known(situation, member), ..Phase::of([step]) }
+    Phase {
+        holds_after_absence: super::roles_known(situation, member),
+        ..Phase::of([step])
+    }
 }
 
 /// Notes on the side effects of the taint.
@@ -95,20 +138,34 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
     }
     let taint = unreachable::taint();
     let evicted = |pod: &&StrandedPod| {
-        pod.node == member.node.name() && pod.meta.uid != member.pod.uid && !pod.survives_eviction(&taint)
+        pod.node == member.node.name()
+            && pod.meta.uid != member.pod.uid
+            && !pod.survives_eviction(&taint)
     };
-    let evicted: Vec<&StrandedPod> = situation.snapshot.stranded_pods.iter().filter(evicted).collect();
+    let evicted: Vec<&StrandedPod> = situation
+        .snapshot
+        .stranded_pods
+        .iter()
+        .filter(evicted)
+        .collect();
     let name = |pod: &StrandedPod| format!("{} in {}", pod.meta.name, pod.meta.namespace);
     let names: Vec<String> = evicted.iter().map(|pod| name(pod)).collect();
     notes.push(if names.is_empty() {
         format!("the taint deletes no other pod on {source}")
     } else {
-        format!("the taint also deletes the other pods on {source} that do not tolerate it: {}", list(&names))
+        format!(
+            "the taint also deletes the other pods on {source} that do not tolerate it: {}",
+            list(&names)
+        )
     });
     notes.extend(evicted.iter().filter_map(|pod| {
-        let set = pod.meta.controller().filter(|owner| owner.kind == "StatefulSet")?;
+        let set = pod
+            .meta
+            .controller()
+            .filter(|owner| owner.kind == "StatefulSet")?;
         Some(format!(
-            "{} belongs to statefulset/{}: it is recreated on another node if its volumes can be reattached",
+            "{} belongs to statefulset/{}: it is recreated on another node if its volumes can be \
+             reattached",
             name(pod),
             set.name
         ))
@@ -117,12 +174,22 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
 }
 
 /// A note on volumes that Kubernetes cannot detach from the node.
-fn undetachable_volumes_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<String> {
-    let unattached = member.reattached().filter(|volume| member.attachment(situation, volume).is_none());
-    let names: Vec<String> = unattached.map(|member_volume| member_volume.volume.meta.name.clone()).collect();
+fn undetachable_volumes_note(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+) -> Option<String> {
+    let unattached = member
+        .reattached()
+        .filter(|volume| member.attachment(situation, volume).is_none());
+    let names: Vec<String> = unattached
+        .map(|member_volume| member_volume.volume.meta.name.clone())
+        .collect();
     let source = &member.node.meta.name;
     (!names.is_empty()).then(|| {
-        format!("{} cannot be detached from {source}: if the node still runs, its pod can still write", list(&names))
+        format!(
+            "{} cannot be detached from {source}: if the node still runs, its pod can still write",
+            list(&names)
+        )
     })
 }
 
@@ -132,18 +199,32 @@ fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) ->
     let primary = current_primary(situation, member).filter(|_| !has_manager)?;
     let pod_name = &member.row.pod;
     Some(format!(
-        "stop here if somebody promoted {primary} by hand after {pod_name} had failed: there would be a second primary"
+        "stop here if somebody promoted {primary} by hand after {pod_name} had failed: there would \
+         be a second primary"
     ))
 }
 
 /// The current primary, if the role of the member is unknown.
-fn current_primary<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'_>) -> Option<&'s PodName> {
-    let primary = situation.topology.primaries().find(|one| one.pod != member.row.pod)?;
+fn current_primary<'s>(
+    situation: &'s Situation<'_>,
+    member: &MemberVolumes<'_>,
+) -> Option<&'s PodName> {
+    let primary = situation
+        .topology
+        .primaries()
+        .find(|one| one.pod != member.row.pod)?;
     member.row.role.value().is_none().then_some(&primary.pod)
 }
 
 /// The other members that are not ready.
 fn other_unready_members(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
-    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != member.row.pod);
-    others.filter(|row| row.state != PodState::Ready).map(|row| row.pod.to_string()).collect()
+    let others = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && row.pod != member.row.pod);
+    others
+        .filter(|row| row.state != PodState::Ready)
+        .map(|row| row.pod.to_string())
+        .collect()
 }

@@ -1,9 +1,9 @@
-//! Plans the migration of a member whose volumes are all reattached: its node is cordoned, it is evicted, and the scheduler
-//! chooses another node.
+//! Plans the migration of a member whose volumes are all reattached: its node is cordoned, it is
+//! evicted, and the scheduler chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, eviction_phase, fit,
-    reattach_notes, restart_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict,
+    eviction_phase, fit, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
 use crate::phrase::list;
@@ -30,13 +30,27 @@ pub(super) fn plan_reattach(
     }
 
     let undo_note = "the StatefulSet recreates the pod, and the scheduler chooses its node";
-    let evict = evict(situation, member, requested_node.map(Node::name), request, undo_note);
-    let mut wait = wait_reattached_step(situation, member, sole_candidate, maintenance.healthy_when.clone());
+    let evict = evict(
+        situation,
+        member,
+        requested_node.map(Node::name),
+        request,
+        undo_note,
+    );
+    let mut wait = wait_reattached_step(
+        situation,
+        member,
+        sole_candidate,
+        maintenance.healthy_when.clone(),
+    );
     let after = maintenance.into_steps_after(&mut wait);
     let phases = vec![
         plan::Phase::of(steps),
         eviction_phase(situation, member, evict),
-        plan::Phase { outage: Some(Outage::Down), ..plan::Phase::of([wait]) },
+        plan::Phase {
+            outage: Some(Outage::Down),
+            ..plan::Phase::of([wait])
+        },
         plan::Phase::of(after),
     ];
     let mut notes = reattach_notes(situation, member);
@@ -47,8 +61,8 @@ pub(super) fn plan_reattach(
     MoveSteps {
         to: sole_candidate.map(Node::name),
         summary: format!(
-            "only {pod_name} goes down, for its restart and while its volumes are detached from {source} and \
-         attached to the new node; nothing is copied"
+            "only {pod_name} goes down, for its restart and while its volumes are detached from \
+             {source} and attached to the new node; nothing is copied"
         ),
         retained_notes: Vec::new(),
         notes,
@@ -60,12 +74,16 @@ pub(super) fn plan_reattach(
 
 /// A note on flags that only matter for copies.
 pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
-    let has_copy_flags =
-        request.copy.image.is_some() || request.copy.bytes_per_second.is_some() || request.copy.verify_all;
-    has_copy_flags.then(|| "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
+    let has_copy_flags = request.copy.image.is_some()
+        || request.copy.bytes_per_second.is_some()
+        || request.copy.verify_all;
+    has_copy_flags.then(|| {
+        "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned()
+    })
 }
 
-/// Waits for the member on another node. Detaching is never forced: the old node might still write to the volume.
+/// Waits for the member on another node. Detaching is never forced: the old node might still write
+/// to the volume.
 pub(super) fn wait_reattached_step(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -73,19 +91,32 @@ pub(super) fn wait_reattached_step(
     healthy_when: Vec<Check>,
 ) -> Step {
     let pod_name = &member.row.pod;
-    let destination = sole_candidate.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
+    let destination =
+        sole_candidate.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
     let reattached = member.reattached_check(situation, sole_candidate.map(Node::name));
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    let claims: Vec<String> = member.volumes.iter().map(|volume| volume.claim.meta.name.clone()).collect();
+    let claims: Vec<String> = member
+        .volumes
+        .iter()
+        .map(|volume| volume.claim.meta.name.clone())
+        .collect();
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Wait {
-            description: format!("wait for {pod_name} to be ready on {destination} with {}", list(&claims)),
+            description: format!(
+                "wait for {pod_name} to be ready on {destination} with {}",
+                list(&claims)
+            ),
         },
         applied_when: AppliedWhen::Idempotent,
-        ensures: [reattached, replicas].into_iter().chain(healthy_when).collect(),
-        undo: Undo::NotNeeded { why: format!("{pod_name} stays on its new node") },
+        ensures: [reattached, replicas]
+            .into_iter()
+            .chain(healthy_when)
+            .collect(),
+        undo: Undo::NotNeeded {
+            why: format!("{pod_name} stays on its new node"),
+        },
         timeout: Timeout::seconds(situation.pod_stop_seconds() + ATTACH_SECONDS + START_SECONDS),
     }
 }

@@ -1,24 +1,26 @@
-//! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
+//! Plans a rebuild: the member starts with empty volumes on its own node or another one, and
+//! resyncs from the other members.
 
 use super::copy::{
-    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources, neighbour_notes, relocate,
-    stage_step, undo_by,
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources,
+    neighbour_notes, relocate, stage_step, undo_by,
 };
 use super::{
-    MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase, restart_notes,
-    stays_cordoned_note,
+    MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase,
+    restart_notes, stays_cordoned_note,
 };
 use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
 use crate::engine::Rebuild;
 use crate::model::{
-    Claim, Code, Finding, Known, Needs, Node, NodeName, Objection, ObjectionKind, PodName, Role, Rule, Severity,
-    Verdict,
+    Claim, Code, Finding, Known, Needs, Node, NodeName, Objection, ObjectionKind, PodName, Role,
+    Rule, Severity, Verdict,
 };
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Phase, PodIs, Relocation, Reversal,
-    RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules, VolumeIs, When,
+    AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Phase, PodIs,
+    Relocation, Reversal, RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules,
+    VolumeIs, When,
 };
 use crate::planner::objections::node_off_confirmation;
 use crate::planner::promote::{clients, failover};
@@ -39,70 +41,142 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         return objections;
     }
     objections.extend(check_own_data(situation, member));
-    objections.extend(source_claims(situation, name).filter(|claim| claim.meta.deleting.is_some()).map(|claim| {
-        let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name());
-        Rule::Claim
-            .permanent(measured)
-            .limit(HAS_COPY)
-            .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
-    }));
-    let misrouted = situation.database.findings.iter().find(|one| one.code == Code::WritesToReplica);
+    objections.extend(
+        source_claims(situation, name)
+            .filter(|claim| claim.meta.deleting.is_some())
+            .map(|claim| {
+                let measured = format!(
+                    "pvc/{} is terminating: it is deleted with its pod",
+                    claim.name()
+                );
+                Rule::Claim
+                    .permanent(measured)
+                    .limit(HAS_COPY)
+                    .hint(format!(
+                        "`{}` shows how to keep its data",
+                        situation.command("status", "")
+                    ))
+            }),
+    );
+    let misrouted = situation
+        .database
+        .findings
+        .iter()
+        .find(|one| one.code == Code::WritesToReplica);
     let routed = match clients::no_writes_routed(situation, name) {
         Verdict::Fails(Objection { measured: why, .. }) => Some(why),
         Verdict::Holds => None,
     };
-    let writes = misrouted.map(Finding::message).or(routed.filter(|_| situation.topology.has_manual_roles()));
-    objections
-        .extend(writes.map(|why| Rule::Clients.permanent(why).limit("clients must not write to an empty member")));
+    let writes = misrouted
+        .map(Finding::message)
+        .or(routed.filter(|_| situation.topology.has_manual_roles()));
+    objections.extend(writes.map(|why| {
+        Rule::Clients
+            .permanent(why)
+            .limit("clients must not write to an empty member")
+    }));
     objections
 }
 
 /// Refuses unless the primary, or the other peers together, are known to have all data.
-pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> Option<Objection> {
+pub(in crate::planner) fn check_other_copies(
+    situation: &Situation<'_>,
+    name: &PodName,
+) -> Option<Objection> {
     let topology = &situation.topology;
     let refuse = |kind, why: String| Some(Rule::CopyKept.objection(kind, why).limit(HAS_COPY));
     if !topology.is_peer_cluster() {
-        let followers =
-            topology.member(name).and_then(|member| member.followers.as_ref()).filter(|all| !all.is_empty());
+        let followers = topology
+            .member(name)
+            .and_then(|member| member.followers.as_ref())
+            .filter(|all| !all.is_empty());
         let doubts = [Code::TwoPrimaries, Code::StalePrimary, Code::PrimaryBehind];
-        let why = match (situation.database.findings.iter().find(|one| doubts.contains(&one.code)), followers) {
+        let why = match (
+            situation
+                .database
+                .findings
+                .iter()
+                .find(|one| doubts.contains(&one.code)),
+            followers,
+        ) {
             (Some(doubt), _) => doubt.message(),
             _ if situation.is_primary(name) => format!("{name} is the primary"),
-            _ if topology.primaries().count() != 1 => "no other member is known to be the only primary".to_owned(),
+            _ if topology.primaries().count() != 1 => {
+                "no other member is known to be the only primary".to_owned()
+            }
             (None, followers) => format!("{} replicate from {name}", list(followers?)),
         };
         return refuse(ObjectionKind::Permanent, why);
     }
     // Where one member can start the cluster alone, each has all data.
     if situation.recovery().is_some() && topology.serving().any(|one| one.pod != *name) {
-        let split = topology.findings.iter().find(|one| one.code == Code::TwoPrimaries)?;
+        let split = topology
+            .findings
+            .iter()
+            .find(|one| one.code == Code::TwoPrimaries)?;
         return refuse(ObjectionKind::Permanent, split.message());
     }
-    if let Some(other) = topology.members.iter().find(|one| one.pod != *name && one.role != Known::Value(Role::Peer)) {
-        return refuse(ObjectionKind::Transient, format!("{} is not known to be in the cluster", other.pod));
+    if let Some(other) = topology
+        .members
+        .iter()
+        .find(|one| one.pod != *name && one.role != Known::Value(Role::Peer))
+    {
+        return refuse(
+            ObjectionKind::Transient,
+            format!("{} is not known to be in the cluster", other.pod),
+        );
     }
-    let unknown =
-        topology.objections.iter().find(|one| !one.is_about(name) && one.is_unknown()).map(|one| one.measured.as_str());
-    let critical = topology.findings.iter().find(|one| one.severity == Severity::Critical).map(Finding::message);
-    if let Some(why) =
-        critical.as_deref().or(unknown).or((topology.members.len() < 2).then_some("there is no other member"))
+    let unknown = topology
+        .objections
+        .iter()
+        .find(|one| !one.is_about(name) && one.is_unknown())
+        .map(|one| one.measured.as_str());
+    let critical = topology
+        .findings
+        .iter()
+        .find(|one| one.severity == Severity::Critical)
+        .map(Finding::message);
+    if let Some(why) = critical
+        .as_deref()
+        .or(unknown)
+        .or((topology.members.len() < 2).then_some("there is no other member"))
     {
         return refuse(ObjectionKind::Unknown, why.to_owned());
     }
-    let lost =
-        topology.parts.iter().find(|part| part.needs == Needs::Copy && part.shortage(|pod| pod == name).is_some())?;
+    let lost = topology
+        .parts
+        .iter()
+        .find(|part| part.needs == Needs::Copy && part.shortage(|pod| pod == name).is_some())?;
     refuse(
         ObjectionKind::Permanent,
-        format!("{} {} is in sync on no other member", lost.noun, lost.name.as_deref().unwrap_or_default()),
+        format!(
+            "{} {} is in sync on no other member",
+            lost.noun,
+            lost.name.as_deref().unwrap_or_default()
+        ),
     )
 }
 
 /// The PVCs from which a member is filled: those of the primary, or of all other peers.
-pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName) -> impl Iterator<Item = &'s Claim> {
-    let others = situation.topology.members.iter().map(|member| &member.pod).filter(move |pod| *pod != name);
-    let sources = others.filter(|pod| situation.topology.is_peer_cluster() || situation.is_primary(pod));
-    let claims =
-        || situation.snapshot.claims.iter().filter(|claim| claim.meta.namespace == situation.workload.meta.namespace);
+pub(super) fn source_claims<'s>(
+    situation: &'s Situation<'_>,
+    name: &'s PodName,
+) -> impl Iterator<Item = &'s Claim> {
+    let others = situation
+        .topology
+        .members
+        .iter()
+        .map(|member| &member.pod)
+        .filter(move |pod| *pod != name);
+    let sources =
+        others.filter(|pod| situation.topology.is_peer_cluster() || situation.is_primary(pod));
+    let claims = || {
+        situation
+            .snapshot
+            .claims
+            .iter()
+            .filter(|claim| claim.meta.namespace == situation.workload.meta.namespace)
+    };
     sources
         .filter_map(|pod| situation.pod(pod))
         .flat_map(|pod| &pod.claims)
@@ -112,43 +186,69 @@ pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName)
 /// Refuses if the primary may have started empty, so that the member has the data of the database.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let (name, topology) = (&member.row.pod, &situation.topology);
-    let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
-    let is_older = |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
-        // Members that elect choose one with older volumes, which has filled the others.
-        Some(fenced) if topology.is_peer_cluster() || situation.recovery().is_some() => {
-            source_claims(situation, name).all(|source| source.meta.created > Some(fenced))
-        }
-        Some(fenced) => source_claims(situation, name).any(|source| source.meta.created > Some(fenced)),
-        None => !is_replicating && one.claim.predates(source_claims(situation, name)),
-    };
+    let is_replicating = topology
+        .member(name)
+        .is_some_and(|one| one.receiving == Some(Known::Value(true)));
+    let is_older =
+        |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
+            // Members that elect choose one with older volumes, which has filled the others.
+            Some(fenced) if topology.is_peer_cluster() || situation.recovery().is_some() => {
+                source_claims(situation, name).all(|source| source.meta.created > Some(fenced))
+            }
+            Some(fenced) => {
+                source_claims(situation, name).any(|source| source.meta.created > Some(fenced))
+            }
+            None => !is_replicating && one.claim.predates(source_claims(situation, name)),
+        };
     let is_alone = !topology.is_peer_cluster()
         && !member.is_absent
-        && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
-    let why = (topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned()))
-        .or_else(|| member.volumes.iter().find(is_older).map(|one| objections::older_claim(&one.claim.name())))
-        .or_else(|| {
-            is_alone.then(|| "no member replicates from the primary, which may have started empty".to_owned())
-        })?;
+        && topology
+            .members
+            .iter()
+            .all(|one| one.receiving != Some(Known::Value(true)));
+    let why = (topology
+        .has_several_clusters()
+        .then(|| "the members have the data of different clusters".to_owned()))
+    .or_else(|| {
+        member
+            .volumes
+            .iter()
+            .find(is_older)
+            .map(|one| objections::older_claim(&one.claim.name()))
+    })
+    .or_else(|| {
+        is_alone.then(|| {
+            "no member replicates from the primary, which may have started empty".to_owned()
+        })
+    })?;
     let hint = format!("data that only {name} has stays on its old volume, until `cleanup`");
     Some(Rule::Diverged.permanent(why).limit(HAS_COPY).hint(hint))
 }
 
 /// The data that only a member is known to have.
 fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String> {
-    let errant = situation.topology.finding_about(name, Code::ErrantTransactions).map(Finding::message);
-    let diverged = find_diverged(&situation.topology).into_iter().find(|(member, _)| member.pod == *name);
+    let errant = situation
+        .topology
+        .finding_about(name, Code::ErrantTransactions)
+        .map(Finding::message);
+    let diverged = find_diverged(&situation.topology)
+        .into_iter()
+        .find(|(member, _)| member.pod == *name);
     errant.or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
 }
 
-/// Whether a member is known to have only data of the others. One that is down or disconnected cannot be compared.
+/// Whether a member is known to have only data of the others. One that is down or disconnected
+/// cannot be compared.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
     crate::planner::checks::has_rejoined(situation, name) == Verdict::Holds
         && unreplicated_data(situation, name).is_none()
 }
 
-/// Plans the rebuild of a member. `may_change_role` is whether the user has accepted that it restarts with another role.
+/// Plans the rebuild of a member. `may_change_role` is whether the user has accepted that it
+/// restarts with another role.
 ///
-/// The new volumes are filled while the member still has its old ones, so that a failure does not affect it.
+/// The new volumes are filled while the member still has its old ones, so that a failure does not
+/// affect it.
 pub(super) fn plan_rebuild(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -157,40 +257,83 @@ pub(super) fn plan_rebuild(
     may_change_role: bool,
 ) -> MoveSteps {
     let relocation = &build_relocation(situation, member, target, request);
-    let (pod, fill) = (&relocation.member, helper::plan_fill(situation, &relocation.member));
+    let (pod, fill) = (
+        &relocation.member,
+        helper::plan_fill(situation, &relocation.member),
+    );
 
     // A rejoin that has failed leaves its helper pod.
-    let mut prepare =
-        Vec::from_iter(relocation.was_fenced.then(|| helper::delete_step(pod, &situation.bound_volumes(pod))));
+    let mut prepare = Vec::from_iter(
+        relocation
+            .was_fenced
+            .then(|| helper::delete_step(pod, &situation.bound_volumes(pod))),
+    );
     prepare.extend([
-        stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
-        stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
+        stage_step(
+            Stage::Protect,
+            relocation,
+            undo_by(Stage::Unprotect, relocation),
+            API_STAGE_TIMEOUT,
+        ),
+        stage_step(
+            Stage::Prepare,
+            relocation,
+            undo_by(Stage::Discard, relocation),
+            PREPARE_TIMEOUT,
+        ),
     ]);
     prepare.extend(fill.before.clone());
     let volumes = (HelperVolumes::Replacements, Some(target.name()));
     prepare.extend(
-        fill.clone.iter().flat_map(|clone| helper::steps((pod, &relocation.container), volumes.clone(), clone)),
+        fill.clone
+            .iter()
+            .flat_map(|clone| helper::steps((pod, &relocation.container), volumes.clone(), clone)),
     );
 
     let replace = if member.is_absent {
         replace_absent(situation, relocation)
     } else {
-        replace_running(situation, member, relocation, request, (&fill, may_change_role))
+        replace_running(
+            situation,
+            member,
+            relocation,
+            request,
+            (&fill, may_change_role),
+        )
     };
-    let unblock = (!member.is_absent)
-        .then(|| stage_step(Stage::UnblockNode, relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
+    let unblock = (!member.is_absent).then(|| {
+        stage_step(
+            Stage::UnblockNode,
+            relocation,
+            no_undo("the taint is temporary"),
+            API_STAGE_TIMEOUT,
+        )
+    });
     let resync = Phase::of(unblock.into_iter().chain(resync_steps(relocation, &fill)));
 
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    let until_swapped =
-        std::iter::once(Phase::of(prepare)).chain(replace).map(|phase| phase.holding([replicas.clone()]));
+    let until_swapped = std::iter::once(Phase::of(prepare))
+        .chain(replace)
+        .map(|phase| phase.holding([replicas.clone()]));
     // The failover has asked already.
-    let silent = situation.node_of(pod).filter(|node| situation.is_silent(node) && !relocation.was_fenced);
+    let silent = situation
+        .node_of(pod)
+        .filter(|node| situation.is_silent(node) && !relocation.was_fenced);
     // The scheduler places a member whose volumes other nodes can mount.
-    let is_local = member.volumes.iter().any(|one| situation.pinned_node(one.volume).is_some());
-    let to = relocation.required_node().or_else(|| is_local.then(|| target.name()));
-    let neighbours = to.iter().flat_map(|node| neighbour_notes(situation, member, node.as_str()));
-    let notes = notes(situation, member, relocation, &fill).into_iter().chain(neighbours).collect();
+    let is_local = member
+        .volumes
+        .iter()
+        .any(|one| situation.pinned_node(one.volume).is_some());
+    let to = relocation
+        .required_node()
+        .or_else(|| is_local.then(|| target.name()));
+    let neighbours = to
+        .iter()
+        .flat_map(|node| neighbour_notes(situation, member, node.as_str()));
+    let notes = notes(situation, member, relocation, &fill)
+        .into_iter()
+        .chain(neighbours)
+        .collect();
     MoveSteps {
         summary: summary(member, to.as_ref(), fill.clone.is_some()),
         to,
@@ -202,7 +345,8 @@ pub(super) fn plan_rebuild(
     }
 }
 
-/// Stops a member whose kubelet takes part, and swaps its volumes. This can be undone as long as the old volumes exist.
+/// Stops a member whose kubelet takes part, and swaps its volumes. This can be undone as long as
+/// the old volumes exist.
 fn replace_running(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -217,38 +361,84 @@ fn replace_running(
     let block = Phase::of(block_node_steps(relocation, Vec::from_iter(ready)));
 
     let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
-    let evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
+    let evict = evict(
+        situation,
+        member,
+        Some(NodeName(relocation.target.node.name.clone())),
+        request,
+        undo_note,
+    );
     let mut eviction = eviction_phase(situation, member, evict);
     guard_sources(&mut eviction.undo, relocation);
     // The eviction stops the current pod, which may be newer than the plan.
-    let reserve = reserve_step(situation, relocation, MemberIs::Evicted { node: member.node.name(), stopped: true });
+    let reserve = reserve_step(
+        situation,
+        relocation,
+        MemberIs::Evicted {
+            node: member.node.name(),
+            stopped: true,
+        },
+    );
 
     let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
     swap.ensures.push(runs_on_new_volumes(relocation));
-    swap.ensures.extend(fill.resynced_when.clone().filter(|_| fill.after.is_empty()));
-    let mut swap = Phase { outage: Some(Outage::Down), ..Phase::of([swap]) };
-    let old_volumes = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Reachable));
+    swap.ensures
+        .extend(fill.resynced_when.clone().filter(|_| fill.after.is_empty()));
+    let mut swap = Phase {
+        outage: Some(Outage::Down),
+        ..Phase::of([swap])
+    };
+    let old_volumes = relocation
+        .claims
+        .iter()
+        .map(|one| Check::Volume(one.volume.clone(), VolumeIs::Reachable));
     swap.undo.requires_if_finished.extend(old_volumes);
     if relocation.may_have_diverged || may_change_role {
         let why = format!(
-            "{pod} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
+            "{pod} was no working replica when it was rebuilt: on its old volume, it may start as \
+             a second primary"
         );
         swap.undo.risks.push((Rule::OldRole, why));
     }
     vec![block, eviction, downtime_phase([reserve]), swap]
 }
 
-/// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old ones, whatever becomes of its node.
+/// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
+/// ones, whatever becomes of its node.
 fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Phase> {
-    let (pod, volumes) = (&relocation.member, situation.bound_volumes(&relocation.member));
+    let (pod, volumes) = (
+        &relocation.member,
+        situation.bound_volumes(&relocation.member),
+    );
     let fence = (!relocation.was_fenced).then(|| failover::set_fence(pod, &volumes, true));
-    let delete = situation.pod(pod).filter(|found| found.node.is_some()).map(|found| {
-        let (pod, undo) = (ObjectRef::of(&found.meta), no_undo("the StatefulSet recreates the pod"));
-        let deleted = Check::Pod(pod.clone(), PodIs::Deleted);
-        let step = Step::observed(Effect::DeletePod { pod, grace_seconds: 0 }, deleted, undo, API_STAGE_TIMEOUT);
-        Step { when: When::UnlessApplied, ..step }
-    });
-    let reserve = reserve_step(situation, relocation, MemberIs::NotScheduled { terminating: None });
+    let delete = situation
+        .pod(pod)
+        .filter(|found| found.node.is_some())
+        .map(|found| {
+            let (pod, undo) = (
+                ObjectRef::of(&found.meta),
+                no_undo("the StatefulSet recreates the pod"),
+            );
+            let deleted = Check::Pod(pod.clone(), PodIs::Deleted);
+            let step = Step::observed(
+                Effect::DeletePod {
+                    pod,
+                    grace_seconds: 0,
+                },
+                deleted,
+                undo,
+                API_STAGE_TIMEOUT,
+            );
+            Step {
+                when: When::UnlessApplied,
+                ..step
+            }
+        });
+    let reserve = reserve_step(
+        situation,
+        relocation,
+        MemberIs::NotScheduled { terminating: None },
+    );
     let mut stop: Vec<Step> = fence.into_iter().chain(delete).chain([reserve]).collect();
     stop[0].requires.push(has_other_copy(situation, pod));
 
@@ -258,33 +448,87 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
     };
-    let mut swap = swap_step(situation, relocation, Undo::PointOfNoReturn { by: Box::new(by), why });
+    let mut swap = swap_step(
+        situation,
+        relocation,
+        Undo::PointOfNoReturn {
+            by: Box::new(by),
+            why,
+        },
+    );
     let claims: Vec<_> = volumes.into_iter().map(|one| one.claim).collect();
-    swap.ensures.push(Check::Member(pod.clone(), MemberIs::ScheduledOn { to: None, claims: claims.clone() }));
-    let undo = UndoRules { requires: vec![Check::ClaimsKept(claims)], ..UndoRules::default() };
-    vec![Phase::of(stop), Phase { undo, ..Phase::of([swap]) }]
+    swap.ensures.push(Check::Member(
+        pod.clone(),
+        MemberIs::ScheduledOn {
+            to: None,
+            claims: claims.clone(),
+        },
+    ));
+    let undo = UndoRules {
+        requires: vec![Check::ClaimsKept(claims)],
+        ..UndoRules::default()
+    };
+    vec![
+        Phase::of(stop),
+        Phase {
+            undo,
+            ..Phase::of([swap])
+        },
+    ]
 }
 
 /// The steps once the member has its new volumes.
 fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
     let running = runs_on_new_volumes(relocation);
-    let started: Vec<Check> =
-        [running].into_iter().chain(fill.clone.iter().flat_map(|clone| clone.rejoined_when.clone())).collect();
+    let started: Vec<Check> = [running]
+        .into_iter()
+        .chain(
+            fill.clone
+                .iter()
+                .flat_map(|clone| clone.rejoined_when.clone()),
+        )
+        .collect();
     let mut steps = helper::once(started.clone(), fill.after.clone());
-    let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
-    let in_sync =
-        fill.resynced_when.clone().unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
+    let wait = Effect::Wait {
+        description: format!("wait for {} to be in sync", relocation.member),
+    };
+    let in_sync = fill
+        .resynced_when
+        .clone()
+        .unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
     let ensures = started.into_iter().chain([in_sync]).collect();
-    steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
-    // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
-    let finalize = stage_step(Stage::Finalize, relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
-    steps.push(Step { requires: vec![Check::ClaimsKept(relocation.sources.clone())], ..finalize });
+    steps.push(Step {
+        ensures,
+        ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT)
+    });
+    // Only now: if the source has lost its data, the old volume is safest while no member runs on
+    // it.
+    let finalize = stage_step(
+        Stage::Finalize,
+        relocation,
+        no_undo("the old volume is kept"),
+        API_STAGE_TIMEOUT,
+    );
+    steps.push(Step {
+        requires: vec![Check::ClaimsKept(relocation.sources.clone())],
+        ..finalize
+    });
     steps
 }
 
 fn runs_on_new_volumes(relocation: &Relocation) -> Check {
-    let claims = relocation.claims.iter().map(|one| one.claim.clone()).collect();
-    Check::Member(relocation.member.clone(), MemberIs::RunningOn { to: relocation.required_node(), claims })
+    let claims = relocation
+        .claims
+        .iter()
+        .map(|one| one.claim.clone())
+        .collect();
+    Check::Member(
+        relocation.member.clone(),
+        MemberIs::RunningOn {
+            to: relocation.required_node(),
+            claims,
+        },
+    )
 }
 
 fn has_other_copy(situation: &Situation<'_>, pod: &PodName) -> Check {
@@ -296,33 +540,55 @@ fn has_other_copy(situation: &Situation<'_>, pod: &PodName) -> Check {
 }
 
 fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool) -> String {
-    let (pod, start) = (&member.row.pod, if is_cloned { "as a replica" } else { "empty" });
-    let down = if member.is_absent { format!("{pod} is down: it") } else { format!("only {pod} goes down: it stops,") };
+    let (pod, start) = (
+        &member.row.pod,
+        if is_cloned { "as a replica" } else { "empty" },
+    );
+    let down = if member.is_absent {
+        format!("{pod} is down: it")
+    } else {
+        format!("only {pod} goes down: it stops,")
+    };
     let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
     format!("{down} starts {start}{place}, and resyncs from the other members")
 }
 
 /// Reserves the target node for the member, once it has `stopped`.
 fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: MemberIs) -> Step {
-    let (undo, timeout) =
-        (no_undo("the undo of an earlier step deletes the new volumes"), situation.pod_stop_seconds());
+    let (undo, timeout) = (
+        no_undo("the undo of an earlier step deletes the new volumes"),
+        situation.pod_stop_seconds(),
+    );
     let requires = vec![
         Check::Member(relocation.member.clone(), stopped),
         Check::Set(SetHas::Replicas(situation.workload.replicas)),
     ];
-    Step { requires, ..stage_step(Stage::Reserve, relocation, undo, Timeout::seconds(timeout)) }
+    Step {
+        requires,
+        ..stage_step(Stage::Reserve, relocation, undo, Timeout::seconds(timeout))
+    }
 }
 
 /// Binds the PVCs to the new volumes.
 fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> Step {
-    let kept = relocation.claims.iter().map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept));
-    let others =
-        [has_other_copy(situation, &relocation.member), Check::Set(SetHas::Replicas(situation.workload.replicas))];
-    Step { requires: kept.chain(others).collect(), ..stage_step(Stage::Swap, relocation, undo, Rebuild::TIMEOUT) }
+    let kept = relocation
+        .claims
+        .iter()
+        .map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept));
+    let others = [
+        has_other_copy(situation, &relocation.member),
+        Check::Set(SetHas::Replicas(situation.workload.replicas)),
+    ];
+    Step {
+        requires: kept.chain(others).collect(),
+        ..stage_step(Stage::Swap, relocation, undo, Rebuild::TIMEOUT)
+    }
 }
 
 fn no_undo(why: &str) -> Undo {
-    Undo::NotNeeded { why: why.to_owned() }
+    Undo::NotNeeded {
+        why: why.to_owned(),
+    }
 }
 
 fn notes(
@@ -332,30 +598,49 @@ fn notes(
     fill: &Rebuild,
 ) -> Vec<String> {
     let pod = &relocation.member;
-    let unreplicated =
-        unreplicated_data(situation, pod).map(|data| format!("{data}: that data stays only on its old volume"));
+    let unreplicated = unreplicated_data(situation, pod)
+        .map(|data| format!("{data}: that data stays only on its old volume"));
     let mut notes: Vec<String> = unreplicated.into_iter().chain(fill.note.clone()).collect();
     if fill.clone.is_none() && fill.after.is_empty() && situation.topology.has_manual_roles() {
         notes.push(format!(
-            "{pod} must start as a replica when its volumes are empty, which depends on its image and configuration"
+            "{pod} must start as a replica when its volumes are empty, which depends on its image \
+             and configuration"
         ));
     }
     if !member.is_absent {
-        notes.push(format!("settings that only {pod} has on its volume, such as a replication delay, are not kept"));
-        notes.push("the taints only keep new pods off a node; running pods are not affected".to_owned());
-        notes.extend(stays_cordoned_note(member).into_iter().chain(restart_notes(situation, member)));
+        notes.push(format!(
+            "settings that only {pod} has on its volume, such as a replication delay, are not kept"
+        ));
+        notes.push(
+            "the taints only keep new pods off a node; running pods are not affected".to_owned(),
+        );
+        notes.extend(
+            stays_cordoned_note(member)
+                .into_iter()
+                .chain(restart_notes(situation, member)),
+        );
     }
     notes
 }
 
 fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: bool) -> String {
-    let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
-    let undo = kubectl("stateful undo {} -n {}", &[&situation.workload.meta.name, situation.namespace()]);
+    let volumes: Vec<String> = relocation
+        .claims
+        .iter()
+        .map(|one| format!("pv/{}", one.volume.name))
+        .collect();
+    let undo = kubectl(
+        "stateful undo {} -n {}",
+        &[&situation.workload.meta.name, situation.namespace()],
+    );
     let undo = if is_final {
         String::new()
     } else {
         format!("; until then, or the next change, `{undo}` restores the old volumes")
     };
     let (pod, cleanup) = (&relocation.member, situation.cleanup_command());
-    format!("the old data of {pod} stays on {} until `{cleanup}` deletes it{undo}", list(&volumes))
+    format!(
+        "the old data of {pod} stays on {} until `{cleanup}` deletes it{undo}",
+        list(&volumes)
+    )
 }

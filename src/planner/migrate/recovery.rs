@@ -1,7 +1,11 @@
 //! Whether an interrupted copy can still be undone or resumed.
 
-use crate::model::{Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Verdict, Volume};
-use crate::plan::{JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage, VolumeChoice};
+use crate::model::{
+    Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Verdict, Volume,
+};
+use crate::plan::{
+    JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage, VolumeChoice,
+};
 
 /// The volumes on which a migrated member may have its newest data.
 enum NewestData<'a> {
@@ -21,10 +25,9 @@ struct Objects<'a> {
 impl<'a> Objects<'a> {
     fn claim(&self, relocated: &RelocatedClaim) -> Option<&'a Claim> {
         let namespace = &self.plan.workload.namespace;
-        self.snapshot
-            .claims
-            .iter()
-            .find(|claim| claim.meta.namespace == *namespace && claim.meta.name == relocated.claim.name)
+        self.snapshot.claims.iter().find(|claim| {
+            claim.meta.namespace == *namespace && claim.meta.name == relocated.claim.name
+        })
     }
 
     /// The new volumes on which the member was allowed to start.
@@ -33,7 +36,11 @@ impl<'a> Objects<'a> {
         self.snapshot.volumes.iter().filter(move |volume| {
             let is_for_member = volume.claim.as_ref().is_some_and(|claim| {
                 claim.namespace == self.plan.workload.namespace
-                    && self.relocation.claims.iter().any(|one| one.claim.name == claim.name.0)
+                    && self
+                        .relocation
+                        .claims
+                        .iter()
+                        .any(|one| one.claim.name == claim.name.0)
             });
             is_for_member
                 && volume.meta.labels.get(HELPER_LABEL) == Some(&run.0)
@@ -43,93 +50,157 @@ impl<'a> Objects<'a> {
 
     fn pod(&self) -> Option<&'a Pod> {
         let namespace = &self.plan.workload.namespace;
-        self.snapshot.pods.iter().find(|pod| pod.meta.namespace == *namespace && pod.name() == self.relocation.member)
+        self.snapshot
+            .pods
+            .iter()
+            .find(|pod| pod.meta.namespace == *namespace && pod.name() == self.relocation.member)
     }
 
-    /// Whether the pod from before the swap is still pending, so that it has not used a volume from the template either.
+    /// Whether the pod from before the swap is still pending, so that it has not used a volume from
+    /// the template either.
     fn is_behind_gate(&self) -> bool {
-        let pending = self.pod().filter(|pod| self.relocation.gated && pod.node.is_none());
-        pending.is_some_and(|pod| self.swapped_volumes().any(|new| new.meta.labels[SWAPPED_LABEL] == pod.meta.uid.0))
+        let pending = self
+            .pod()
+            .filter(|pod| self.relocation.gated && pod.node.is_none());
+        pending.is_some_and(|pod| {
+            self.swapped_volumes()
+                .any(|new| new.meta.labels[SWAPPED_LABEL] == pod.meta.uid.0)
+        })
     }
 
     fn ready_node(&self, node: &ObjectRef) -> Option<&'a Node> {
-        self.snapshot.nodes.iter().find(|one| one.meta.uid == node.uid && one.is_ready())
+        self.snapshot
+            .nodes
+            .iter()
+            .find(|one| one.meta.uid == node.uid && one.is_ready())
     }
 
-    /// A missing or a pending pod alone proves nothing: the member may have run, and been deleted or scaled away since.
+    /// A missing or a pending pod alone proves nothing: the member may have run, and been deleted
+    /// or scaled away since.
     fn newest_data(&self) -> NewestData<'a> {
         let mut has_old_volume = false;
         for relocated in &self.relocation.claims {
-            let Some((claim, volume)) = self.claim(relocated).and_then(|claim| Some((claim, claim.volume.as_ref()?)))
+            let Some((claim, volume)) = self
+                .claim(relocated)
+                .and_then(|claim| Some((claim, claim.volume.as_ref()?)))
             else {
                 continue;
             };
             if volume.as_str() == relocated.volume.name {
                 has_old_volume = true;
-            } else if self.swapped_volumes().all(|new| new.name() != *volume) && !self.is_behind_gate() {
+            } else if self.swapped_volumes().all(|new| new.name() != *volume)
+                && !self.is_behind_gate()
+            {
                 return NewestData::Replaced(claim);
             }
         }
         let target = self.relocation.required_node();
-        let is_off_target = |pod: &&Pod| pod.node.is_none() || target.is_some() && pod.node != target;
-        let waiting_pod = self.pod().filter(is_off_target).map(|pod| pod.meta.uid.as_str());
-        let is_unused = |volume: &Volume| volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod;
+        let is_off_target =
+            |pod: &&Pod| pod.node.is_none() || target.is_some() && pod.node != target;
+        let waiting_pod = self
+            .pod()
+            .filter(is_off_target)
+            .map(|pod| pod.meta.uid.as_str());
+        let is_unused = |volume: &Volume| {
+            volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod
+        };
         // With one volume on each node, or behind the gate, no pod can be scheduled.
-        if has_old_volume || self.swapped_volumes().all(is_unused) { NewestData::Old } else { NewestData::New }
+        if has_old_volume || self.swapped_volumes().all(is_unused) {
+            NewestData::Old
+        } else {
+            NewestData::New
+        }
     }
 }
 
-/// Whether the old volumes of a migrated member still have its newest data, or the undo overrides that.
-pub(in crate::planner) fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Plan, relocation: &Relocation) -> Verdict {
-    if let Some(gap) =
-        [Resource::Pods, Resource::Claims, Resource::Volumes].into_iter().find_map(|resource| snapshot.gap(resource))
+/// Whether the old volumes of a migrated member still have its newest data, or the undo overrides
+/// that.
+pub(in crate::planner) fn are_new_volumes_unused(
+    snapshot: &Snapshot,
+    plan: &Plan,
+    relocation: &Relocation,
+) -> Verdict {
+    if let Some(gap) = [Resource::Pods, Resource::Claims, Resource::Volumes]
+        .into_iter()
+        .find_map(|resource| snapshot.gap(resource))
     {
         return Verdict::unknown(gap.to_string());
     }
     let (member, source) = (&relocation.member, &relocation.source.node.name);
-    let undo_to_old = format!("`undo --volume old` restarts {member} with the older data on {source}");
-    match (Objects { snapshot, plan, relocation }).newest_data() {
+    let undo_to_old =
+        format!("`undo --volume old` restarts {member} with the older data on {source}");
+    match (Objects {
+        snapshot,
+        plan,
+        relocation,
+    })
+    .newest_data()
+    {
         _ if plan.volume == Some(VolumeChoice::Old) => Verdict::Holds,
         NewestData::Old => Verdict::Holds,
         NewestData::Replaced(_) if plan.volume == Some(VolumeChoice::Current) => Verdict::Holds,
         NewestData::New => Verdict::broken(format!(
-            "{member} may have written data on {} that its old volumes lack; `resume` keeps that data, {undo_to_old}",
+            "{member} may have written data on {} that its old volumes lack; `resume` keeps that \
+             data, {undo_to_old}",
             relocation.target.node.name
         )),
         NewestData::Replaced(claim) => Verdict::broken(format!(
-            "another user has replaced pvc/{}, and {member} may have started without its data; {undo_to_old}, `undo --volume current` \
-             keeps the current volume",
+            "another user has replaced pvc/{}, and {member} may have started without its data; \
+             {undo_to_old}, `undo --volume current` keeps the current volume",
             claim.meta.name
         )),
     }
 }
 
-/// Decides how an interrupted copy leads to a running member with its newest data; `None` for other runs.
+/// Decides how an interrupted copy leads to a running member with its newest data; `None` for other
+/// runs.
 pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
     if let Some((_, relocation)) = run.plan.stage(Stage::SwapBack) {
-        let is_replaced =
-            matches!(Objects { snapshot, plan: &run.plan, relocation }.newest_data(), NewestData::Replaced(_));
-        let is_decided = run.plan.volume == Some(VolumeChoice::Old) || run.plan.volume == Some(VolumeChoice::Current);
-        return (is_replaced && !is_decided).then_some(RunState::NeedsOverride { command: "resume" });
+        let is_replaced = matches!(
+            Objects {
+                snapshot,
+                plan: &run.plan,
+                relocation
+            }
+            .newest_data(),
+            NewestData::Replaced(_)
+        );
+        let is_decided = run.plan.volume == Some(VolumeChoice::Old)
+            || run.plan.volume == Some(VolumeChoice::Current);
+        return (is_replaced && !is_decided)
+            .then_some(RunState::NeedsOverride { command: "resume" });
     }
-    let (swap, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)?;
-    let objects = Objects { snapshot, plan: &run.plan, relocation };
+    let (swap, relocation) = run
+        .plan
+        .stage(Stage::Swap)
+        .filter(|(_, relocation)| !relocation.empty)?;
+    let objects = Objects {
+        snapshot,
+        plan: &run.plan,
+        relocation,
+    };
     let is_swapped = objects.swapped_volumes().next().is_some();
-    let is_finalizing =
-        run.plan.stage(Stage::Finalize).is_some_and(|(step, _)| run.progress(step) != Progress::Waiting);
+    let is_finalizing = run
+        .plan
+        .stage(Stage::Finalize)
+        .is_some_and(|(step, _)| run.progress(step) != Progress::Waiting);
     Some(match objects.newest_data() {
         // The last stage removes the labels by which the new volumes are known.
         NewestData::Replaced(claim)
             if is_finalizing
-                && !objects
-                    .swapped_volumes()
-                    .any(|new| new.claim.as_ref().is_some_and(|one| one.name == claim.name())) =>
+                && !objects.swapped_volumes().any(|new| {
+                    new.claim
+                        .as_ref()
+                        .is_some_and(|one| one.name == claim.name())
+                }) =>
         {
             RunState::NeedsResume
         }
         NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride { command: "resume" },
         NewestData::Replaced(_) => RunState::NeedsOverride { command: "undo" },
-        NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) => {
+        NewestData::Old
+            if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) =>
+        {
             RunState::NeedsUndo
         }
         NewestData::Old | NewestData::New => RunState::NeedsResume,
@@ -138,22 +209,34 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
 
 /// Whether a node has the taint of a migration.
 pub(super) fn has_taint(node: &Node, plan: &Plan) -> bool {
-    node.taints.iter().any(|taint| taint.key == plan.id.relocation_taint())
+    node.taints
+        .iter()
+        .any(|taint| taint.key == plan.id.relocation_taint())
 }
 
 /// Whether nothing is known to prevent the rest of a copy.
 fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
     let relocation = objects.relocation;
     let was_evicted = run.has_started_downtime();
-    let is_running = objects.pod().is_some_and(|pod| pod.node.is_some() && pod.meta.deleting.is_none());
+    let is_running = objects
+        .pod()
+        .is_some_and(|pod| pod.node.is_some() && pod.meta.deleting.is_none());
     let has_claims = relocation.claims.iter().all(|relocated| {
-        objects
-            .claim(relocated)
-            .is_some_and(|claim| claim.meta.uid == relocated.claim.uid && claim.meta.deleting.is_none())
+        objects.claim(relocated).is_some_and(|claim| {
+            claim.meta.uid == relocated.claim.uid && claim.meta.deleting.is_none()
+        })
     });
-    let has_failed = run.entries.last().is_some_and(|entry| matches!(entry.event, JournalEvent::Failed { .. }));
-    let is_target_usable = objects.ready_node(&relocation.target.node).is_some_and(|node| !node.unschedulable);
-    let is_blocked = run.plan.stage(Stage::BlockNode).is_some_and(|(step, _)| run.progress(step) == Progress::Done);
+    let has_failed = run
+        .entries
+        .last()
+        .is_some_and(|entry| matches!(entry.event, JournalEvent::Failed { .. }));
+    let is_target_usable = objects
+        .ready_node(&relocation.target.node)
+        .is_some_and(|node| !node.unschedulable);
+    let is_blocked = run
+        .plan
+        .stage(Stage::BlockNode)
+        .is_some_and(|(step, _)| run.progress(step) == Progress::Done);
     let is_source_usable = objects
         .ready_node(&relocation.source.node)
         .is_some_and(|node| !is_blocked || !is_running || has_taint(node, &run.plan));

@@ -6,7 +6,12 @@ use crate::plan::Strategy;
 
 /// Refuses if a volume does not support the strategy.
 pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<Objection> {
-    let name = |volume: &MemberVolume<'_>| format!("pv/{} of pvc/{}", volume.volume.meta.name, volume.claim.meta.name);
+    let name = |volume: &MemberVolume<'_>| {
+        format!(
+            "pv/{} of pvc/{}",
+            volume.volume.meta.name, volume.claim.meta.name
+        )
+    };
     match strategy {
         Strategy::Auto => Vec::new(),
         Strategy::Reattach => {

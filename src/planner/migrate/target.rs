@@ -5,61 +5,112 @@ use crate::model::{Node, NodeName, Objection, ObjectionKind, RELOCATION_TAINT, R
 use crate::phrase::{agree, kubectl, list};
 use crate::planner::Situation;
 
-/// Chooses the target: the node given with `--to`, or one with the fewest members, if possible without the primary.
-/// If nothing is copied, the scheduler chooses.
+/// Chooses the target: the node given with `--to`, or one with the fewest members, if possible
+/// without the primary. If nothing is copied, the scheduler chooses.
 pub(super) fn choose<'a>(
     situation: &'a Situation<'a>,
     member: &MemberVolumes<'_>,
     requested_node: Option<&NodeName>,
 ) -> Result<Destination<'a>, Vec<Objection>> {
-    member.require_attachments(situation).map_err(|objection| vec![objection])?;
+    member
+        .require_attachments(situation)
+        .map_err(|objection| vec![objection])?;
     let nodes = &situation.snapshot.nodes;
     let requested_node = match requested_node {
         None => None,
-        Some(name) => Some(nodes.iter().find(|node| node.meta.name == name.0).ok_or_else(|| {
-            let names: Vec<String> = nodes.iter().map(|node| node.meta.name.clone()).collect();
-            let measured = format!("node/{name} does not exist");
-            vec![
-                Rule::Target
-                    .permanent(measured)
-                    .limit("the target must be a node of this cluster")
-                    .hint(format!("the nodes are {}", list(&names))),
-            ]
-        })?),
+        Some(name) => Some(
+            nodes
+                .iter()
+                .find(|node| node.meta.name == name.0)
+                .ok_or_else(|| {
+                    let names: Vec<String> =
+                        nodes.iter().map(|node| node.meta.name.clone()).collect();
+                    let measured = format!("node/{name} does not exist");
+                    vec![
+                        Rule::Target
+                            .permanent(measured)
+                            .limit("the target must be a node of this cluster")
+                            .hint(format!("the nodes are {}", list(&names))),
+                    ]
+                })?,
+        ),
     };
     if member.reattaches_all() {
         return Ok(Destination::SchedulerChoice(requested_node));
     }
-    if let Some(node) =
-        requested_node.or(nodes.iter().find(|node| member.stays && node.meta.uid == member.node.meta.uid))
+    if let Some(node) = requested_node.or(nodes
+        .iter()
+        .find(|node| member.stays && node.meta.uid == member.node.meta.uid))
     {
         return Ok(Destination::Node(node));
     }
     let eligible = fit::candidates(situation, member).into_iter();
-    let has_primary =
-        |node: &Node| situation.topology.primaries().any(|one| situation.node_of(&one.pod) == Some(&node.name()));
-    let emptiest = eligible.min_by_key(|node| (members_on(situation, node), has_primary(node), node.meta.name.clone()));
-    emptiest.map(Destination::Node).ok_or_else(|| fit::rejected_nodes(situation, member))
+    let has_primary = |node: &Node| {
+        situation
+            .topology
+            .primaries()
+            .any(|one| situation.node_of(&one.pod) == Some(&node.name()))
+    };
+    let emptiest = eligible.min_by_key(|node| {
+        (
+            members_on(situation, node),
+            has_primary(node),
+            node.meta.name.clone(),
+        )
+    });
+    emptiest
+        .map(Destination::Node)
+        .ok_or_else(|| fit::rejected_nodes(situation, member))
 }
 
 pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {
-    situation.database.rows.iter().filter(|row| row.node == Some(node.name())).count()
+    situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.node == Some(node.name()))
+        .count()
 }
 
 /// Reasons not to copy volumes to a node.
-pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
+pub(super) fn objections(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    target: &Node,
+) -> Vec<Objection> {
     if target.meta.uid == member.node.meta.uid && !member.stays {
         return vec![already_on_node(member)];
     }
     // A migration reserves a node for some seconds. On the member's own node, it is this migration.
-    let (reservations, taints): (Vec<_>, Vec<_>) =
-        target.taints.iter().cloned().partition(|taint| taint.key.starts_with(RELOCATION_TAINT));
-    let lasting = fit::rejection_reasons(situation, member, &Node { taints, ..target.clone() });
+    let (reservations, taints): (Vec<_>, Vec<_>) = target
+        .taints
+        .iter()
+        .cloned()
+        .partition(|taint| taint.key.starts_with(RELOCATION_TAINT));
+    let lasting = fit::rejection_reasons(
+        situation,
+        member,
+        &Node {
+            taints,
+            ..target.clone()
+        },
+    );
     let is_reserved = !member.stays && !reservations.is_empty();
-    let all = if is_reserved { fit::rejection_reasons(situation, member, target) } else { lasting.clone() };
+    let all = if is_reserved {
+        fit::rejection_reasons(situation, member, target)
+    } else {
+        lasting.clone()
+    };
     let objection = |why: &String| {
-        let kind = if lasting.contains(why) { ObjectionKind::Permanent } else { ObjectionKind::Transient };
-        Objection { kind, ..fit::unsuitable_nodes(&target.meta.name, why) }
+        let kind = if lasting.contains(why) {
+            ObjectionKind::Permanent
+        } else {
+            ObjectionKind::Transient
+        };
+        Objection {
+            kind,
+            ..fit::unsuitable_nodes(&target.meta.name, why)
+        }
     };
     all.iter().map(objection).collect()
 }
@@ -67,7 +118,9 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
 /// Refuses the member's current node as the target.
 pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
     let measured = format!("{} is already on {}", member.row.pod, member.node.meta.name);
-    Rule::Target.permanent(measured).limit("the target must be another node")
+    Rule::Target
+        .permanent(measured)
+        .limit("the target must be another node")
 }
 
 /// Reasons why the member cannot leave its node.
@@ -75,22 +128,35 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.node.meta.name;
     let mut objections = Vec::new();
     for volume in member.copied().filter(|_| !member.stays) {
-        let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else { continue };
+        let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else {
+            continue;
+        };
         let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
-        objections.push(
-            Rule::Volume.permanent(measured).limit(format!("the PV must be on {name}, where {} runs", member.row.pod)),
-        );
+        objections.push(Rule::Volume.permanent(measured).limit(format!(
+            "the PV must be on {name}, where {} runs",
+            member.row.pod
+        )));
     }
     if member.volumes.is_empty() && !member.row.claims.is_empty() {
-        let measured = format!("no PVC of {} comes from a volumeClaimTemplate", member.row.pod);
-        objections.push(Rule::Unsupported.permanent(measured).limit("only such volumes can be migrated"));
+        let measured = format!(
+            "no PVC of {} comes from a volumeClaimTemplate",
+            member.row.pod
+        );
+        objections.push(
+            Rule::Unsupported
+                .permanent(measured)
+                .limit("only such volumes can be migrated"),
+        );
     } else if member.volumes.is_empty() {
         let measured = format!("{} has no PVC", member.row.pod);
         objections.push(
             Rule::Claim
                 .permanent(measured)
                 .limit("there must be a volume to migrate")
-                .hint(format!("use `{}` for pods without volumes", kubectl("drain {}", &[&name]))),
+                .hint(format!(
+                    "use `{}` for pods without volumes",
+                    kubectl("drain {}", &[&name])
+                )),
         );
     }
     objections
@@ -99,16 +165,25 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
 /// Refuses to migrate volumes that are pinned to a node that is not ready.
 pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     let name = &member.node.meta.name;
-    let pinned: Vec<String> = member.copied().map(|volume| volume.volume.meta.name.clone()).collect();
+    let pinned: Vec<String> = member
+        .copied()
+        .map(|volume| volume.volume.meta.name.clone())
+        .collect();
     let pinned_note = if pinned.is_empty() {
         String::new()
     } else {
-        format!(", and {} {}", list(&pinned), agree(pinned.len(), "is pinned to it"))
+        format!(
+            ", and {} {}",
+            list(&pinned),
+            agree(pinned.len(), "is pinned to it")
+        )
     };
-    let rule =
-        "a volume can be copied only while its node runs, and only its kubelet can confirm that a pod has stopped";
+    let rule = "a volume can be copied only while its node runs, and only its kubelet can confirm \
+                that a pod has stopped";
     Rule::Node
         .transient(format!("node/{name} is NotReady{pinned_note}"))
         .limit(rule)
-        .hint(format!("bring {name} back, or use `rebuild` if the member can resync from the others"))
+        .hint(format!(
+            "bring {name} back, or use `rebuild` if the member can resync from the others"
+        ))
 }

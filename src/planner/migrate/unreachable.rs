@@ -3,24 +3,35 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
-use crate::model::{Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict};
+use crate::model::{
+    Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict,
+};
 use crate::phrase::kubectl;
 use crate::plan::ObjectRef;
 use crate::planner::Situation;
 
-/// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet renews its lease every 10 s; after 40 to
-/// 50 s without renewal, Kubernetes marks the node as not ready.
+/// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet
+/// renews its lease every 10 s; after 40 to 50 s without renewal, Kubernetes marks the node as not
+/// ready.
 const UNREACHABLE_SECONDS: i64 = 60;
 
 /// The out-of-service taint.
 pub(super) fn taint() -> Taint {
     let [key, effect] = [OUT_OF_SERVICE_TAINT, "NoExecute"].map(str::to_owned);
-    Taint { key, value: String::new(), effect }
+    Taint {
+        key,
+        value: String::new(),
+        effect,
+    }
 }
 
 /// The time of a node's last heartbeat, by its own clock.
 pub(super) fn last_heartbeat(situation: &Situation<'_>, node: &Node) -> Option<Timestamp> {
-    let lease = situation.snapshot.heartbeats.iter().find(|one| one.node.0 == node.meta.name);
+    let lease = situation
+        .snapshot
+        .heartbeats
+        .iter()
+        .find(|one| one.node.0 == node.meta.name);
     lease.and_then(|heartbeat| heartbeat.renewed)
 }
 
@@ -34,7 +45,11 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     let mut objections = Vec::new();
     if situation.workload.template.scheduling.tolerates(&taint()) {
         let rule = "the taint must delete the pod";
-        objections.push(Rule::Fence.permanent(format!("the pods tolerate {OUT_OF_SERVICE_TAINT}")).limit(rule));
+        objections.push(
+            Rule::Fence
+                .permanent(format!("the pods tolerate {OUT_OF_SERVICE_TAINT}"))
+                .limit(rule),
+        );
     }
     // The node already has the taint.
     if member.node.is_out_of_service() {
@@ -42,7 +57,10 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     }
     objections.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
-        let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
+        let measured = format!(
+            "the pods on {} are unknown ({})",
+            member.node.meta.name, gap.why
+        );
         let rule = "all pods that the taint deletes must be known";
         objections.push(Rule::NotRead.unknown(measured).limit(rule));
     }
@@ -52,13 +70,21 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 /// Reasons why a node may still be running.
 fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
-    let objection = |kind, measured: String, rule: &str| Some(Rule::Node.objection(kind, measured).limit(rule));
+    let objection =
+        |kind, measured: String, rule: &str| Some(Rule::Node.objection(kind, measured).limit(rule));
     let rule = "volumes are force-detached only if the node is powered off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {
-        let measured = format!("the kubelet of {name} reports that it is not ready ({})", ready.reason);
-        return objection(ObjectionKind::Transient, measured, rule)
-            .map(|one| one.hint(format!("fix {name}, or power it off: `{}`", kubectl("describe node {}", &[&name]))));
+        let measured = format!(
+            "the kubelet of {name} reports that it is not ready ({})",
+            ready.reason
+        );
+        return objection(ObjectionKind::Transient, measured, rule).map(|one| {
+            one.hint(format!(
+                "fix {name}, or power it off: `{}`",
+                kubectl("describe node {}", &[&name])
+            ))
+        });
     }
     if let Some(gap) = situation.snapshot.gap(Resource::Heartbeats) {
         return objection(
@@ -79,21 +105,38 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         return None;
     }
     let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
-    let rule = format!("a node is considered powered off after {UNREACHABLE_SECONDS} s without a heartbeat");
-    let hint = format!("power it off, and try again in {} s", UNREACHABLE_SECONDS - seconds.max(0));
+    let rule = format!(
+        "a node is considered powered off after {UNREACHABLE_SECONDS} s without a heartbeat"
+    );
+    let hint = format!(
+        "power it off, and try again in {} s",
+        UNREACHABLE_SECONDS - seconds.max(0)
+    );
     objection(ObjectionKind::Transient, measured, &rule).map(|one| one.hint(hint))
 }
 
-/// Whether a node has sent no heartbeat since the plan was made. The times are only compared for equality, so clocks do not matter.
-pub(in crate::planner) fn is_unreachable(situation: &Situation<'_>, node_ref: &ObjectRef, since: Timestamp) -> Verdict {
+/// Whether a node has sent no heartbeat since the plan was made. The times are only compared for
+/// equality, so clocks do not matter.
+pub(in crate::planner) fn is_unreachable(
+    situation: &Situation<'_>,
+    node_ref: &ObjectRef,
+    since: Timestamp,
+) -> Verdict {
     let snapshot = situation.snapshot;
     let name = &node_ref.name;
     for resource in [Resource::Nodes, Resource::Heartbeats] {
         if let Some(gap) = snapshot.gap(resource) {
-            return Verdict::unknown(format!("the last heartbeat of {name} is unknown ({})", gap.why));
+            return Verdict::unknown(format!(
+                "the last heartbeat of {name} is unknown ({})",
+                gap.why
+            ));
         }
     }
-    let Some(node) = snapshot.nodes.iter().find(|node| node.meta.uid == node_ref.uid) else {
+    let Some(node) = snapshot
+        .nodes
+        .iter()
+        .find(|node| node.meta.uid == node_ref.uid)
+    else {
         return Verdict::broken(format!("node/{name} no longer exists"));
     };
     if node.is_ready() {
@@ -102,6 +145,8 @@ pub(in crate::planner) fn is_unreachable(situation: &Situation<'_>, node_ref: &O
     match last_heartbeat(situation, node) {
         Some(now) if now == since => Verdict::Holds,
         Some(_) => Verdict::broken(format!("node/{name} has sent a heartbeat: it is not off")),
-        None => Verdict::unknown(format!("the last heartbeat of {name} is unknown (it has no lease)")),
+        None => Verdict::unknown(format!(
+            "the last heartbeat of {name} is unknown (it has no lease)"
+        )),
     }
 }

@@ -2,13 +2,21 @@
 
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
-use crate::model::{Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid, Volume};
+use crate::model::{
+    Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid,
+    Volume,
+};
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
 
 /// The resources that every migration must be able to read.
-const REQUIRED_RESOURCES: [Resource; 5] =
-    [Resource::Pods, Resource::Claims, Resource::Volumes, Resource::Classes, Resource::Nodes];
+const REQUIRED_RESOURCES: [Resource; 5] = [
+    Resource::Pods,
+    Resource::Claims,
+    Resource::Volumes,
+    Resource::Classes,
+    Resource::Nodes,
+];
 
 /// The resources that are also needed to reattach volumes.
 const REQUIRED_TO_REATTACH: [Resource; 2] = [Resource::Attachments, Resource::CsiNodes];
@@ -21,7 +29,8 @@ pub(super) struct MemberVolumes<'a> {
     pub(super) volumes: Vec<MemberVolume<'a>>,
     /// Whether its new volumes are created on the same node.
     pub(super) stays: bool,
-    /// Whether it is rebuilt without its node: it is fenced, or that node is down. `node` is then its target.
+    /// Whether it is rebuilt without its node: it is fenced, or that node is down. `node` is then
+    /// its target.
     pub(super) is_absent: bool,
 }
 
@@ -54,11 +63,22 @@ impl<'a> MemberVolumes<'a> {
             let can_stay = node.is_ready() && !node.unschedulable;
             member.is_absent = is_absent;
             member.stays = is_absent
-                || request.may_stay && request.to.as_ref().map_or(can_stay || !is_rebuild, |to| *to == node.name());
+                || request.may_stay
+                    && request
+                        .to
+                        .as_ref()
+                        .map_or(can_stay || !is_rebuild, |to| *to == node.name());
             for one in &mut member.volumes {
-                let change = request.volume.as_ref().filter(|change| change.template == one.template);
-                one.is_replaced = change.is_some() || is_rebuild && node.is_ready() || one.is_replaced && !member.stays;
-                one.class = change.and_then(|change| change.class.clone()).or(one.class.take());
+                let change = request
+                    .volume
+                    .as_ref()
+                    .filter(|change| change.template == one.template);
+                one.is_replaced = change.is_some()
+                    || is_rebuild && node.is_ready()
+                    || one.is_replaced && !member.stays;
+                one.class = change
+                    .and_then(|change| change.class.clone())
+                    .or(one.class.take());
             }
             member
         };
@@ -72,8 +92,12 @@ impl<'a> MemberVolumes<'a> {
             .iter()
             .filter(|node| request.to.as_ref().is_none_or(|to| *to == node.name()))
             .collect();
-        let has_primary =
-            |node: &Node| situation.topology.primaries().any(|one| situation.node_of(&one.pod) == Some(&node.name()));
+        let has_primary = |node: &Node| {
+            situation
+                .topology
+                .primaries()
+                .any(|one| situation.node_of(&one.pod) == Some(&node.name()))
+        };
         nodes.sort_by_key(|node| (target::members_on(situation, node), has_primary(node)));
         for node in nodes {
             let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
@@ -91,15 +115,23 @@ impl<'a> MemberVolumes<'a> {
     pub(super) fn apply(&mut self, relocation: &Relocation) {
         self.stays = relocation.is_in_place();
         for one in &mut self.volumes {
-            let planned = relocation.claims.iter().find(|planned| planned.template == one.template);
+            let planned = relocation
+                .claims
+                .iter()
+                .find(|planned| planned.template == one.template);
             one.is_replaced = planned.is_some();
-            one.class = planned.and_then(|planned| Some(planned.new.as_ref()?.class.clone())).or(one.class.take());
+            one.class = planned
+                .and_then(|planned| Some(planned.new.as_ref()?.class.clone()))
+                .or(one.class.take());
         }
     }
 
     /// See [`Relocation::gated`].
     pub(super) fn needs_gate(&self) -> bool {
-        self.stays || self.copied().any(|one| one.pinned_to.is_none() || one.class != one.claim.class)
+        self.stays
+            || self
+                .copied()
+                .any(|one| one.pinned_to.is_none() || one.class != one.claim.class)
     }
 
     /// Finds a member with its node. The volumes that are pinned to that node are replaced.
@@ -107,21 +139,38 @@ impl<'a> MemberVolumes<'a> {
         Self::on_node(situation, member, situation.node_of(member))
     }
 
-    fn on_node(situation: &'a Situation<'a>, member: &PodName, node: Option<&NodeName>) -> Result<Self, Objection> {
+    fn on_node(
+        situation: &'a Situation<'a>,
+        member: &PodName,
+        node: Option<&NodeName>,
+    ) -> Result<Self, Objection> {
         let snapshot = situation.snapshot;
         require_resources(snapshot, &REQUIRED_RESOURCES)?;
-        let row = situation.database.rows.iter().find(|row| row.pod == *member && row.wanted);
+        let row = situation
+            .database
+            .rows
+            .iter()
+            .find(|row| row.pod == *member && row.wanted);
         // A controller creates no pod while a lower ordinal is down.
-        let future = situation.is_fenced(member).then(|| ObjectRef { name: member.to_string(), uid: Uid::default() });
-        let pod = situation.pod(member).map(|pod| ObjectRef::of(&pod.meta)).or(future);
-        let current_node = node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
+        let future = situation.is_fenced(member).then(|| ObjectRef {
+            name: member.to_string(),
+            uid: Uid::default(),
+        });
+        let pod = situation
+            .pod(member)
+            .map(|pod| ObjectRef::of(&pod.meta))
+            .or(future);
+        let current_node =
+            node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
         let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
             let measured = if row.is_some() {
                 format!("{member} is not scheduled on a node")
             } else {
                 format!("{member} is not in the range of the StatefulSet")
             };
-            return Err(Rule::NotReady.transient(measured).limit("only running members can be migrated"));
+            return Err(Rule::NotReady
+                .transient(measured)
+                .limit("only running members can be migrated"));
         };
         let set = situation.workload;
         let mut volumes = Vec::new();
@@ -131,24 +180,46 @@ impl<'a> MemberVolumes<'a> {
                 .iter()
                 .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
                 .and_then(|claim| {
-                    let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+                    let volume = snapshot
+                        .volumes
+                        .iter()
+                        .find(|volume| Some(volume.name()) == claim.volume)?;
                     let reference = volume.claim.as_ref()?;
-                    (reference.uid == claim.meta.uid || volume.is_fenced()).then_some((claim, volume))
+                    (reference.uid == claim.meta.uid || volume.is_fenced())
+                        .then_some((claim, volume))
                 });
             let Some((claim, volume)) = bound else {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
-                return Err(Rule::Claim.permanent(measured).limit("PVC and PV must refer to each other"));
+                return Err(Rule::Claim
+                    .permanent(measured)
+                    .limit("PVC and PV must refer to each other"));
             };
             let pinned_to = situation.pinned_node(volume);
             let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
-            volumes.push(MemberVolume { template, claim, volume, pinned_to, is_replaced, class });
+            volumes.push(MemberVolume {
+                template,
+                claim,
+                volume,
+                pinned_to,
+                is_replaced,
+                class,
+            });
         }
-        Ok(Self { row, pod, node, volumes, stays: false, is_absent: false })
+        Ok(Self {
+            row,
+            pod,
+            node,
+            volumes,
+            stays: false,
+            is_absent: false,
+        })
     }
 
     /// Refuses if a volume is reattached, and the attachments are unknown.
     pub(super) fn require_attachments(&self, situation: &Situation<'_>) -> Result<(), Objection> {
-        self.reattached().next().map_or(Ok(()), |_| require_resources(situation.snapshot, &REQUIRED_TO_REATTACH))
+        self.reattached().next().map_or(Ok(()), |_| {
+            require_resources(situation.snapshot, &REQUIRED_TO_REATTACH)
+        })
     }
 
     /// The volumes that are copied.
@@ -158,7 +229,9 @@ impl<'a> MemberVolumes<'a> {
 
     /// The volumes that are reattached.
     pub(super) fn reattached(&self) -> impl Iterator<Item = &MemberVolume<'a>> {
-        self.volumes.iter().filter(|volume| !volume.is_replaced && !self.stays)
+        self.volumes
+            .iter()
+            .filter(|volume| !volume.is_replaced && !self.stays)
     }
 
     /// Whether all volumes are reattached, so that nothing is copied.
@@ -166,26 +239,37 @@ impl<'a> MemberVolumes<'a> {
         !self.volumes.is_empty() && self.copied().next().is_none()
     }
 
-    /// The attachment of a volume to the member's node. Some kinds of volumes are mounted without being attached.
+    /// The attachment of a volume to the member's node. Some kinds of volumes are mounted without
+    /// being attached.
     pub(super) fn attachment<'s>(
         &self,
         situation: &'s Situation<'_>,
         volume: &MemberVolume<'_>,
     ) -> Option<&'s Attachment> {
-        let is_match =
-            |one: &&Attachment| one.volume.as_ref() == Some(&volume.volume.name()) && one.node == self.node.name();
+        let is_match = |one: &&Attachment| {
+            one.volume.as_ref() == Some(&volume.volume.name()) && one.node == self.node.name()
+        };
         situation.snapshot.attachments.iter().find(is_match)
     }
 
-    /// The check that the member's volumes are detached from its old node, and attached to the new one.
-    pub(super) fn reattached_check(&self, situation: &Situation<'_>, to: Option<NodeName>) -> Check {
-        let attached = self.reattached().filter(|volume| self.attachment(situation, volume).is_some());
+    /// The check that the member's volumes are detached from its old node, and attached to the new
+    /// one.
+    pub(super) fn reattached_check(
+        &self,
+        situation: &Situation<'_>,
+        to: Option<NodeName>,
+    ) -> Check {
+        let attached = self
+            .reattached()
+            .filter(|volume| self.attachment(situation, volume).is_some());
         Check::Pod(
             self.pod.clone(),
             PodIs::Reattached {
                 from: ObjectRef::of(&self.node.meta),
                 to,
-                volumes: attached.map(|member_volume| ObjectRef::of(&member_volume.volume.meta)).collect(),
+                volumes: attached
+                    .map(|member_volume| ObjectRef::of(&member_volume.volume.meta))
+                    .collect(),
             },
         )
     }
@@ -194,5 +278,8 @@ impl<'a> MemberVolumes<'a> {
 /// Refuses if one of these resources could not be read.
 fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
     let unread = |gap: &Gap| Rule::NotRead.unknown(gap.to_string());
-    needed.iter().find_map(|resource| snapshot.gap(*resource)).map_or(Ok(()), |gap| Err(unread(gap)))
+    needed
+        .iter()
+        .find_map(|resource| snapshot.gap(*resource))
+        .map_or(Ok(()), |gap| Err(unread(gap)))
 }

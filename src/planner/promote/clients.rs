@@ -7,12 +7,13 @@ use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names,
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{
-    AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource, Rule, Service,
-    Snapshot, Verdict,
+    AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource,
+    Rule, Service, Snapshot, Verdict,
 };
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, PodIs, RouteIs, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, PodIs, RouteIs, Step,
+    Timeout, Undo, When,
 };
 use crate::planner::{Situation, gitops};
 
@@ -41,53 +42,90 @@ pub(in crate::planner) struct ClientRouting {
 }
 
 impl ClientRouting {
-    /// Clients keep their way to a primary that stays. Only its role labels must be put on its new pod.
+    /// Clients keep their way to a primary that stays. Only its role labels must be put on its new
+    /// pod.
     pub(in crate::planner) fn unchanged(situation: &Situation<'_>, primary: &PodName) -> Self {
         let route = situation.routes.to(primary);
         let exclusive = route.value().into_iter().flat_map(|route| &route.exclusive);
-        let service = exclusive.min_by_key(|service| service.is_headless()).map(|service| service.meta.name.clone());
+        let service = exclusive
+            .min_by_key(|service| service.is_headless())
+            .map(|service| service.meta.name.clone());
         let template = &situation.set_of(primary.as_str()).template.labels;
-        let labels =
-            situation.pod(primary).into_iter().flat_map(|pod| pod.meta.labels.iter().map(move |label| (pod, label)));
-        let own = labels.filter(|(_, (key, value))| is_primary_label(key, value) && template.get(*key) != Some(value));
+        let labels = situation
+            .pod(primary)
+            .into_iter()
+            .flat_map(|pod| pod.meta.labels.iter().map(move |label| (pod, label)));
+        let own = labels.filter(|(_, (key, value))| {
+            is_primary_label(key, value) && template.get(*key) != Some(value)
+        });
         let restore = |(pod, (key, value)): (&Pod, (&String, &String))| {
             let (pod, from) = (ObjectRef::of(&pod.meta), template.get(key).cloned());
-            let effect = Effect::Label { pod, key: key.clone(), from, to: Some(value.clone()) };
-            Step::idempotent(effect, Undo::NotNeeded { why: "it stays the primary".to_owned() }, REQUEST_TIMEOUT)
+            let effect = Effect::Label {
+                pod,
+                key: key.clone(),
+                from,
+                to: Some(value.clone()),
+            };
+            Step::idempotent(
+                effect,
+                Undo::NotNeeded {
+                    why: "it stays the primary".to_owned(),
+                },
+                REQUEST_TIMEOUT,
+            )
         };
-        Self { service, after_restart: own.map(restore).collect(), ..Self::default() }
+        Self {
+            service,
+            after_restart: own.map(restore).collect(),
+            ..Self::default()
+        }
     }
 
-    /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a new pod has no role label.
+    /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a
+    /// new pod has no role label.
     pub(in crate::planner) fn repeated_steps(&self) -> Vec<Step> {
         let can_be_reverted = |step: &&Step| {
             matches!(&step.effect, Effect::Label { key, to: Some(value), .. } if is_primary_label(key, value))
                 || matches!(step.effect, Effect::SetServiceSelector { .. })
         };
-        let undo =
-            Undo::NotNeeded { why: "it repeats an earlier step, in case `kubectl apply` has reverted it".to_owned() };
-        let repeat = |step: &Step| Step { when: When::UnlessApplied, undo: undo.clone(), ..step.clone() };
-        self.steps.iter().filter(can_be_reverted).map(repeat).collect()
+        let undo = Undo::NotNeeded {
+            why: "it repeats an earlier step, in case `kubectl apply` has reverted it".to_owned(),
+        };
+        let repeat = |step: &Step| Step {
+            when: When::UnlessApplied,
+            undo: undo.clone(),
+            ..step.clone()
+        };
+        self.steps
+            .iter()
+            .filter(can_be_reverted)
+            .map(repeat)
+            .collect()
     }
 
-    /// Removes the steps that a failover manager does itself: it moves the role labels, and the plan waits for that. Addresses
-    /// of Services without selector are not changed either, because it is unknown who maintains them.
+    /// Removes the steps that a failover manager does itself: it moves the role labels, and the
+    /// plan waits for that. Addresses of Services without selector are not changed either, because
+    /// it is unknown who maintains them.
     pub(in crate::planner) fn delegate_to_failover_manager(&mut self) {
         let Self { awaited, notes, .. } = self;
         self.before_fencing.clear();
         notes.clear();
-        self.steps.retain(|step| match (&step.effect, &step.applied_when) {
-            (Effect::Label { .. }, AppliedWhen::Observed(check)) => {
-                awaited.push(check.clone());
-                false
-            }
-            (Effect::Label { .. }, AppliedWhen::Idempotent) => false,
-            (Effect::ReplaceEndpoint { service, list, .. }, _) => {
-                notes.push(format!("service/{service} uses the addresses in {list}: update them if nothing else does"));
-                false
-            }
-            (_, _) => true,
-        });
+        self.steps
+            .retain(|step| match (&step.effect, &step.applied_when) {
+                (Effect::Label { .. }, AppliedWhen::Observed(check)) => {
+                    awaited.push(check.clone());
+                    false
+                }
+                (Effect::Label { .. }, AppliedWhen::Idempotent) => false,
+                (Effect::ReplaceEndpoint { service, list, .. }, _) => {
+                    notes.push(format!(
+                        "service/{service} uses the addresses in {list}: update them if nothing \
+                         else does"
+                    ));
+                    false
+                }
+                (_, _) => true,
+            });
     }
 }
 
@@ -100,16 +138,24 @@ pub(in crate::planner) fn plan_routing(
     let mut clients = ClientRouting::default();
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         let measured = format!("Services are unknown ({})", gap.why);
-        clients.objections.push(Rule::Clients.unknown(measured).limit(CLIENTS_FOLLOW));
+        clients
+            .objections
+            .push(Rule::Clients.unknown(measured).limit(CLIENTS_FOLLOW));
         return clients;
     }
     let namespace = &situation.workload.meta.namespace;
-    let services: Vec<&Service> =
-        situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace).collect();
+    let services: Vec<&Service> = situation
+        .snapshot
+        .services
+        .iter()
+        .filter(|service| service.meta.namespace == *namespace)
+        .collect();
     let candidate = situation.pod(&to.name());
     let mut routes = Vec::new();
     let has_no_selector = |service: &&&Service| {
-        service.selector.is_empty() && service.kind != "ExternalName" && service.meta.name != "kubernetes"
+        service.selector.is_empty()
+            && service.kind != "ExternalName"
+            && service.meta.name != "kubernetes"
     };
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
@@ -117,62 +163,114 @@ pub(in crate::planner) fn plan_routing(
         && let Known::Value(route) = situation.routes.to(&from.name())
     {
         for service in &route.repointable {
-            clients.steps.extend(update_selector_step(service, candidate));
-            clients.objections.extend(check_other_labels(service, candidate));
+            clients
+                .steps
+                .extend(update_selector_step(service, candidate));
+            clients
+                .objections
+                .extend(check_other_labels(service, candidate));
             routes.push(format!("service/{}", service.meta.name));
-            clients.service.get_or_insert_with(|| service.meta.name.clone());
+            clients
+                .service
+                .get_or_insert_with(|| service.meta.name.clone());
         }
         for key in role_labels(situation, from, candidate) {
-            let selecting = services
-                .iter()
-                .filter(|service| service.selector.contains_key(key) && selects_labels(service, &from.meta.labels));
+            let selecting = services.iter().filter(|service| {
+                service.selector.contains_key(key) && selects_labels(service, &from.meta.labels)
+            });
             for service in selecting {
                 routes.push(format!("service/{} (label {key})", service.meta.name));
-                clients.service.get_or_insert_with(|| service.meta.name.clone());
+                clients
+                    .service
+                    .get_or_insert_with(|| service.meta.name.clone());
             }
             clients.steps.extend(swap_label_steps(key, from, candidate));
         }
-        clients.objections.extend(check_route(situation, route, from));
+        clients
+            .objections
+            .extend(check_route(situation, route, from));
         for service in &selectorless {
-            if let Some((list, step)) = replace_endpoint_step(situation.snapshot, service, from, candidate) {
+            if let Some((list, step)) =
+                replace_endpoint_step(situation.snapshot, service, from, candidate)
+            {
                 redirected.push(service.meta.name.as_str());
                 clients.steps.push(step);
                 routes.push(format!("service/{} ({list})", service.meta.name));
-                clients.service.get_or_insert_with(|| service.meta.name.clone());
+                clients
+                    .service
+                    .get_or_insert_with(|| service.meta.name.clone());
             }
         }
     }
     let manifests: Vec<_> = manifest_notes(&services, &clients.steps).collect();
     // Each of those names its route.
     if routes.len() > manifests.len() {
-        clients.notes.push(format!("clients connect through {}", crate::phrase::list(&routes)));
+        clients.notes.push(format!(
+            "clients connect through {}",
+            crate::phrase::list(&routes)
+        ));
     }
-    let unchanged = selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str()));
-    clients.notes.extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
-    clients.notes.extend(manifests.into_iter().chain(pooler_notes(situation.snapshot, &services)));
+    let unchanged = selectorless
+        .iter()
+        .filter(|service| !redirected.contains(&service.meta.name.as_str()));
+    clients
+        .notes
+        .extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
+    clients.notes.extend(
+        manifests
+            .into_iter()
+            .chain(pooler_notes(situation.snapshot, &services)),
+    );
     clients
 }
 
 fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>) -> String {
-    let (name, from) = (&service.meta.name, from.map_or("the primary", |pod| pod.meta.name.as_str()));
+    let (name, from) = (
+        &service.meta.name,
+        from.map_or("the primary", |pod| pod.meta.name.as_str()),
+    );
     match snapshot.gap(Resource::Endpoints) {
         Some(gap) => {
-            format!("service/{name} has no selector, and it is unknown whether it points to {from} ({})", gap.why)
+            format!(
+                "service/{name} has no selector, and it is unknown whether it points to {from} \
+                 ({})",
+                gap.why
+            )
         }
-        None => format!("service/{name} has no selector and does not point to {from}: it is not changed"),
+        None => format!(
+            "service/{name} has no selector and does not point to {from}: it is not changed"
+        ),
     }
 }
 
 /// The reasons why clients would not follow if another member replaced `primary`.
-pub(in crate::planner) fn check_route(situation: &Situation<'_>, route: &Route<'_>, primary: &Pod) -> Vec<Objection> {
+pub(in crate::planner) fn check_route(
+    situation: &Situation<'_>,
+    route: &Route<'_>,
+    primary: &Pod,
+) -> Vec<Objection> {
     let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
     let has_manual_roles = situation.topology.has_manual_roles();
-    let refuse = |measured: String, hint| Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW).hint(hint);
-    let describe =
-        |service: &Service| format!("service/{} selects {name} by the labels of {}", service.meta.name, set.display());
-    let fixed = route.fixed.iter().filter(|one| !gives_names(one, set) && (has_manual_roles || is_for_writes(one)));
-    let mut objections: Vec<Objection> =
-        fixed.map(|one| refuse(describe(one), select_by_name_hint(one, name))).collect();
+    let refuse = |measured: String, hint| {
+        Rule::Clients
+            .permanent(measured)
+            .limit(CLIENTS_FOLLOW)
+            .hint(hint)
+    };
+    let describe = |service: &Service| {
+        format!(
+            "service/{} selects {name} by the labels of {}",
+            service.meta.name,
+            set.display()
+        )
+    };
+    let fixed = route
+        .fixed
+        .iter()
+        .filter(|one| !gives_names(one, set) && (has_manual_roles || is_for_writes(one)));
+    let mut objections: Vec<Objection> = fixed
+        .map(|one| refuse(describe(one), select_by_name_hint(one, name)))
+        .collect();
     if objections.is_empty() && !route.can_follow() && has_manual_roles {
         let measured = route.fixed.first().map_or_else(
             || format!("no Service leads only to {name}, so clients may use its name"),
@@ -181,42 +279,82 @@ pub(in crate::planner) fn check_route(situation: &Situation<'_>, route: &Route<'
         objections.push(refuse(measured, new_service_hint(situation, primary)));
     }
     let is_failed = !situation.topology.has_role(&primary.name());
-    let is_reverted =
-        |one: &&Service| gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed));
+    let is_reverted = |one: &&Service| {
+        gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed))
+    };
     objections.extend(route.repointable.iter().filter_map(is_reverted));
     objections
 }
 
 fn select_by_name_hint(service: &Service, pod: &str) -> String {
-    let Meta { name, namespace, .. } = &service.meta;
-    let command = kubectl("set selector service {} {}={} -n {}", &[name, &POD_NAME_LABEL, &pod, namespace]);
+    let Meta {
+        name, namespace, ..
+    } = &service.meta;
+    let command = kubectl(
+        "set selector service {} {}={} -n {}",
+        &[name, &POD_NAME_LABEL, &pod, namespace],
+    );
     format!("select the pod by its name, also in the manifest: `{command}`")
 }
 
 fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
-    let (name, namespace) = (format!("{}-rw", situation.workload.database_name()), situation.namespace());
-    let pods = situation.database.rows.iter().filter_map(|row| situation.pod(&row.pod));
-    let declared = pods.filter_map(|pod| Some((pod, situation.container(pod)?))).find_map(|(pod, server)| {
-        pod.containers.iter().find(|container| container.name == server)?.ports.first().copied()
-    });
-    let port =
-        declared.or(situation.engine.promoter.as_ref().map(|promoter| promoter.default_port)).unwrap_or_default();
-    let create = kubectl("create service clusterip {} --tcp={} -n {}", &[&name, &port, namespace]);
-    let select =
-        kubectl("set selector service {} {}={} -n {}", &[&name, &POD_NAME_LABEL, &primary.meta.name, namespace]);
-    format!("create a Service for writes, and connect all writers to it first: `{create} && {select}`")
+    let (name, namespace) = (
+        format!("{}-rw", situation.workload.database_name()),
+        situation.namespace(),
+    );
+    let pods = situation
+        .database
+        .rows
+        .iter()
+        .filter_map(|row| situation.pod(&row.pod));
+    let declared = pods
+        .filter_map(|pod| Some((pod, situation.container(pod)?)))
+        .find_map(|(pod, server)| {
+            pod.containers
+                .iter()
+                .find(|container| container.name == server)?
+                .ports
+                .first()
+                .copied()
+        });
+    let port = declared
+        .or(situation
+            .engine
+            .promoter
+            .as_ref()
+            .map(|promoter| promoter.default_port))
+        .unwrap_or_default();
+    let create = kubectl(
+        "create service clusterip {} --tcp={} -n {}",
+        &[&name, &port, namespace],
+    );
+    let select = kubectl(
+        "set selector service {} {}={} -n {}",
+        &[&name, &POD_NAME_LABEL, &primary.meta.name, namespace],
+    );
+    format!(
+        "create a Service for writes, and connect all writers to it first: `{create} && {select}`"
+    )
 }
 
-/// Only the name of the pod changes in a selector, and a candidate in another StatefulSet may lack the other labels.
+/// Only the name of the pod changes in a selector, and a candidate in another StatefulSet may lack
+/// the other labels.
 fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
-    let mut others = service.selector.iter().filter(|(key, _)| *key != POD_NAME_LABEL);
-    let (key, value) = others.find(|(key, value)| candidate.meta.labels.get(*key) != Some(value))?;
+    let mut others = service
+        .selector
+        .iter()
+        .filter(|(key, _)| *key != POD_NAME_LABEL);
+    let (key, value) =
+        others.find(|(key, value)| candidate.meta.labels.get(*key) != Some(value))?;
     let measured = format!(
         "service/{} also selects {key}={value}, which {} does not have",
         service.meta.name, candidate.meta.name
     );
     let objection = Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW);
-    Some(objection.hint(select_by_name_hint(service, service.selector.get(POD_NAME_LABEL)?)))
+    Some(objection.hint(select_by_name_hint(
+        service,
+        service.selector.get(POD_NAME_LABEL)?,
+    )))
 }
 
 /// Finds the Services and labels that send writes to a member other than the primary.
@@ -226,11 +364,20 @@ pub(in crate::planner) fn repair_routing(
     abandoned: Option<&Plan>,
 ) -> ClientRouting {
     let mut clients = ClientRouting::default();
-    let Some(to) = situation.pod(&primary.name()).filter(|_| !situation.is_sharded()) else { return clients };
+    let Some(to) = situation
+        .pod(&primary.name())
+        .filter(|_| !situation.is_sharded())
+    else {
+        return clients;
+    };
     if situation.snapshot.gap(Resource::Services).is_some() {
         return plan_routing(situation, None, primary);
     }
-    let others = situation.database.rows.iter().filter(|row| row.pod != primary.name());
+    let others = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.pod != primary.name());
     for from in others.filter_map(|row| situation.pod(&row.pod)) {
         let is_misrouted = |service: &&Service| {
             service.meta.namespace == from.meta.namespace
@@ -240,85 +387,144 @@ pub(in crate::planner) fn repair_routing(
         for service in situation.snapshot.services.iter().filter(is_misrouted) {
             clients.steps.extend(update_selector_step(service, to));
             clients.objections.extend(check_other_labels(service, to));
-            clients.objections.extend(gitops::check_service_owner(service));
+            clients
+                .objections
+                .extend(gitops::check_service_owner(service));
         }
-        clients
-            .steps
-            .extend(role_labels(situation, from, to).into_iter().flat_map(|key| swap_label_steps(key, from, to)));
+        clients.steps.extend(
+            role_labels(situation, from, to)
+                .into_iter()
+                .flat_map(|key| swap_label_steps(key, from, to)),
+        );
     }
     if clients.steps.is_empty() {
         clients.steps.extend(lost_role_labels(situation, to));
     }
-    for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
-        let changes_selector =
-            matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation.statefulsets(), key));
+    for step in abandoned
+        .map(|plan| routing_of(plan, &primary.name()))
+        .unwrap_or_default()
+    {
+        let changes_selector = matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation.statefulsets(), key));
         if !changes_selector
-            && clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string())
+            && clients
+                .steps
+                .iter()
+                .all(|planned| planned.effect.to_string() != step.effect.to_string())
         {
-            clients.steps.push(Step { when: When::UnlessApplied, ..step });
+            clients.steps.push(Step {
+                when: When::UnlessApplied,
+                ..step
+            });
         }
     }
     clients
 }
 
-/// The steps that give the primary the role labels that its Services select. A new pod has only the labels of its template.
+/// The steps that give the primary the role labels that its Services select. A new pod has only the
+/// labels of its template.
 fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
     let (snapshot, namespace) = (situation.snapshot, &primary.meta.namespace);
-    let pods = || snapshot.pods.iter().filter(|pod| pod.meta.namespace == *namespace);
+    let pods = || {
+        snapshot
+            .pods
+            .iter()
+            .filter(|pod| pod.meta.namespace == *namespace)
+    };
     let services = snapshot.services.iter().filter(|service| {
-        service.meta.namespace == *namespace && !pods().any(|pod| selects_labels(service, &pod.meta.labels))
+        service.meta.namespace == *namespace
+            && !pods().any(|pod| selects_labels(service, &pod.meta.labels))
     });
     let only_missing_label = |service: &Service| {
-        let mut missing = service.selector.iter().filter(|(key, value)| primary.meta.labels.get(*key) != Some(value));
-        let (key, value) = missing.next().filter(|_| missing.next().is_none() && service.selector.len() > 1)?;
+        let mut missing = service
+            .selector
+            .iter()
+            .filter(|(key, value)| primary.meta.labels.get(*key) != Some(value));
+        let (key, value) = missing
+            .next()
+            .filter(|_| missing.next().is_none() && service.selector.len() > 1)?;
         (is_primary_label(key, value) && !is_in_selector(situation.statefulsets(), key))
             .then(|| (key.clone(), value.clone()))
     };
     let labels: BTreeSet<_> = services.filter_map(only_missing_label).collect();
     let label = |(key, value): (String, String)| {
         let from = primary.meta.labels.get(&key).cloned();
-        routing_step(&Effect::Label { pod: ObjectRef::of(&primary.meta), key, from, to: Some(value) })
+        routing_step(&Effect::Label {
+            pod: ObjectRef::of(&primary.meta),
+            key,
+            from,
+            to: Some(value),
+        })
     };
-    labels.into_iter().filter(|_| situation.topology.has_manual_roles()).filter_map(label).collect()
+    labels
+        .into_iter()
+        .filter(|_| situation.topology.has_manual_roles())
+        .filter_map(label)
+        .collect()
 }
 
-/// The steps that direct the clients of a promotion to its old or its new primary. Only its plan shows that a Service with any name is
-/// meant for writes.
+/// The steps that direct the clients of a promotion to its old or its new primary. Only its plan
+/// shows that a Service with any name is meant for writes.
 fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
-    let Goal::Promote { from, to, .. } = &plan.goal else { return Vec::new() };
+    let Goal::Promote { from, to, .. } = &plan.goal else {
+        return Vec::new();
+    };
     // The journal may be forged, so only the effects are taken from it.
     let routing = plan.steps().filter_map(|step| routing_step(&step.effect));
     let mut steps: Vec<Step> = if to == primary {
         routing.collect()
     } else {
-        routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(|step| step.reversed()).collect()
+        routing
+            .rev()
+            .filter(|_| from.as_ref() == Some(primary))
+            .filter_map(|step| step.reversed())
+            .collect()
     };
     steps.retain(|step| routes_to(&step.effect, primary));
     steps
 }
 
 /// Whether an effect sends writes to `primary`, or no longer to another member.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects redirect no clients")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other effects redirect no clients"
+)]
 fn routes_to(effect: &Effect, primary: &PodName) -> bool {
     match effect {
         Effect::SetServiceSelector { to, .. } => *to == primary.0,
         Effect::ReplaceEndpoint { to, .. } => to.pod.name == primary.0,
         Effect::Label { pod, key, to, .. } => {
-            to.as_ref().is_some_and(|value| is_primary_label(key, value)) == (pod.name == primary.0)
+            to.as_ref()
+                .is_some_and(|value| is_primary_label(key, value))
+                == (pod.name == primary.0)
         }
         _ => false,
     }
 }
 
-/// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be applied later.
+/// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be
+/// applied later.
 fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item = String> {
     steps.iter().filter_map(|step| {
-        let Effect::SetServiceSelector { service: ObjectRef { name, uid }, to, .. } = &step.effect else { return None };
-        let is_in_chart = services.iter().any(|one| one.meta.uid == *uid && gitops::helm_release(one).is_some());
+        let Effect::SetServiceSelector {
+            service: ObjectRef { name, uid },
+            to,
+            ..
+        } = &step.effect
+        else {
+            return None;
+        };
+        let is_in_chart = services
+            .iter()
+            .any(|one| one.meta.uid == *uid && gitops::helm_release(one).is_some());
         let risk = if is_in_chart {
-            format!("unless the chart selects {to} there, {}", gitops::HELM_UPGRADE)
+            format!(
+                "unless the chart selects {to} there, {}",
+                gitops::HELM_UPGRADE
+            )
         } else {
-            format!("if that has a manifest, select {to} there too: applying the old one stops writes")
+            format!(
+                "if that has a manifest, select {to} there too: applying the old one stops writes"
+            )
         };
         Some(format!("clients connect through service/{name}; {risk}"))
     })
@@ -335,12 +541,20 @@ fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Ite
         .filter(has_answered)
         .filter_map(|output| *snapshot.pod(&output.pod_uid).value()?)
         .collect();
-    let others = services.iter().filter(|service| !known.iter().any(|pod| selects_labels(service, &pod.meta.labels)));
+    let others = services.iter().filter(|service| {
+        !known
+            .iter()
+            .any(|pod| selects_labels(service, &pod.meta.labels))
+    });
     let names = others.map(|service| service.meta.name.as_str());
-    let poolers: BTreeSet<&str> = names.filter(|name| name.split('-').any(|word| PROXIES.contains(&word))).collect();
-    poolers
-        .into_iter()
-        .map(|name| format!("service/{name} looks like a connection pooler: it may keep sessions to the old primary"))
+    let poolers: BTreeSet<&str> = names
+        .filter(|name| name.split('-').any(|word| PROXIES.contains(&word)))
+        .collect();
+    poolers.into_iter().map(|name| {
+        format!(
+            "service/{name} looks like a connection pooler: it may keep sessions to the old primary"
+        )
+    })
 }
 
 /// Finds how clients reached a failed primary.
@@ -349,16 +563,23 @@ pub(in crate::planner) fn plan_failover_routing(
     old_primary: &PodName,
     to: &MemberServer,
 ) -> ClientRouting {
-    let mut clients = plan_routing(situation, Some(&pod_or_template(situation, old_primary)), to);
-    let labels_old_primary =
-        |step: &Step| matches!(&step.effect, Effect::Label { pod, .. } if pod.name == old_primary.0);
-    (clients.before_fencing, clients.steps) = clients.steps.into_iter().partition(labels_old_primary);
+    let mut clients = plan_routing(
+        situation,
+        Some(&pod_or_template(situation, old_primary)),
+        to,
+    );
+    let labels_old_primary = |step: &Step| matches!(&step.effect, Effect::Label { pod, .. } if pod.name == old_primary.0);
+    (clients.before_fencing, clients.steps) =
+        clients.steps.into_iter().partition(labels_old_primary);
     clients
 }
 
 /// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
 pub(in crate::planner) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
-    situation.pod(member).cloned().unwrap_or_else(|| future_pod(situation.set_of(member.as_str()), member))
+    situation
+        .pod(member)
+        .cloned()
+        .unwrap_or_else(|| future_pod(situation.set_of(member.as_str()), member))
 }
 
 /// Fails if a Service sends writes to a member by its name.
@@ -367,21 +588,33 @@ pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &P
         return Verdict::unknown(format!("Services are unknown ({})", gap.why));
     }
     // The member may be out of range, and then only the routes of the others have its Service.
-    let selecting =
-        situation.routes.repointable().find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
+    let selecting = situation
+        .routes
+        .repointable()
+        .find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
     selecting.map_or(Verdict::Holds, |service| {
         Verdict::broken(format!(
-            "service/{} selects {member} again, which discards all its writes when it becomes a replica; \
-             if it is running, save them first, then select the primary",
+            "service/{} selects {member} again, which discards all its writes when it becomes a \
+             replica; if it is running, save them first, then select the primary",
             service.meta.name
         ))
     })
 }
 
 /// A note on the client sessions that end.
-pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<String> {
-    let row = situation.database.rows.iter().find(|row| row.pod == *from)?;
-    let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
+pub(in crate::planner) fn sessions_note(
+    situation: &Situation<'_>,
+    from: &PodName,
+) -> Option<String> {
+    let row = situation
+        .database
+        .rows
+        .iter()
+        .find(|row| row.pod == *from)?;
+    let sessions = row
+        .sessions
+        .value()
+        .filter(|sessions| sessions.total() > 0)?;
     let idle = match sessions.idle_in_transaction {
         0 => String::new(),
         number => format!(", {number} idle in transaction, which is rolled back"),
@@ -393,28 +626,50 @@ pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodNam
     ))
 }
 
-/// The labels that only the primary has, or that send writes to both. Those in the StatefulSet's selector must not change.
+/// The labels that only the primary has, or that send writes to both. Those in the StatefulSet's
+/// selector must not change.
 fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) -> Vec<&'p str> {
     let is_selected = |key: &str| {
-        let mut services = situation.snapshot.services.iter().filter(|one| one.meta.namespace == from.meta.namespace);
-        services.any(|service| service.selector.contains_key(key) && selects_labels(service, &from.meta.labels))
+        let mut services = situation
+            .snapshot
+            .services
+            .iter()
+            .filter(|one| one.meta.namespace == from.meta.namespace);
+        services.any(|service| {
+            service.selector.contains_key(key) && selects_labels(service, &from.meta.labels)
+        })
     };
     let differs = |key: &str| {
         from.meta.labels.get(key) != candidate.meta.labels.get(key)
             || (is_selected(key) && situation.topology.has_manual_roles())
     };
-    let primary_labels = from.meta.labels.iter().filter(|(key, value)| is_primary_label(key, value));
+    let primary_labels = from
+        .meta
+        .labels
+        .iter()
+        .filter(|(key, value)| is_primary_label(key, value));
     primary_labels
         .map(|(key, _)| key.as_str())
         .filter(|key| differs(key) && !is_in_selector(situation.statefulsets(), key))
         .collect()
 }
 
-/// The step that replaces the old primary's address by the candidate's, for a Service without selector.
-fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to: &Pod) -> Option<(AddressList, Step)> {
+/// The step that replaces the old primary's address by the candidate's, for a Service without
+/// selector.
+fn replace_endpoint_step(
+    snapshot: &Snapshot,
+    service: &Service,
+    from: &Pod,
+    to: &Pod,
+) -> Option<(AddressList, Step)> {
     let list = address_list(snapshot, service, from, to)?;
     let (from, to) = (EndpointTarget::of(from)?, EndpointTarget::of(to)?);
-    let effect = Effect::ReplaceEndpoint { service: service.meta.name.clone(), list: list.clone(), from, to };
+    let effect = Effect::ReplaceEndpoint {
+        service: service.meta.name.clone(),
+        list: list.clone(),
+        from,
+        to,
+    };
     Some((list, routing_step(&effect)?))
 }
 
@@ -423,12 +678,17 @@ fn update_selector_step(service: &Service, to: &Pod) -> Option<Step> {
     routing_step(&Effect::SetServiceSelector {
         service: ObjectRef::of(&service.meta),
         key: POD_NAME_LABEL.to_owned(),
-        from: service.selector.get(POD_NAME_LABEL).filter(|from| **from != to.meta.name)?.clone(),
+        from: service
+            .selector
+            .get(POD_NAME_LABEL)
+            .filter(|from| **from != to.meta.name)?
+            .clone(),
         to: to.meta.name.clone(),
     })
 }
 
-/// Swaps the values of a label, on the old primary first, so that no Service ever selects two primaries.
+/// Swaps the values of a label, on the old primary first, so that no Service ever selects two
+/// primaries.
 fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> Vec<Step> {
     let value = |pod: &Pod| pod.meta.labels.get(key).cloned();
     let label = |pod: &Pod, other: &Pod| Effect::Label {
@@ -438,10 +698,18 @@ fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> Vec<Step> {
         to: value(other),
     };
     if value(from) == value(to) {
-        let remove = Effect::Label { pod: ObjectRef::of(&from.meta), key: key.to_owned(), from: value(from), to: None };
+        let remove = Effect::Label {
+            pod: ObjectRef::of(&from.meta),
+            key: key.to_owned(),
+            from: value(from),
+            to: None,
+        };
         return Vec::from_iter(routing_step(&remove));
     }
-    [label(from, to), label(to, from)].iter().filter_map(routing_step).collect()
+    [label(from, to), label(to, from)]
+        .iter()
+        .filter_map(routing_step)
+        .collect()
 }
 
 /// The step for an effect that redirects clients; `None` for any other effect.
@@ -449,39 +717,82 @@ fn routing_step(effect: &Effect) -> Option<Step> {
     let (applied, undo_effect) = result_and_inverse(effect)?;
     let (undone, _) = result_and_inverse(&undo_effect)?;
     // A controller may have to copy an address to the EndpointSlice first.
-    let awaited =
-        |check: &Check| Vec::from_iter(matches!(effect, Effect::ReplaceEndpoint { .. }).then(|| check.clone()));
+    let awaited = |check: &Check| {
+        Vec::from_iter(matches!(effect, Effect::ReplaceEndpoint { .. }).then(|| check.clone()))
+    };
     Some(Step {
         when: When::Always,
         requires: Vec::new(),
         effect: effect.clone(),
         ensures: awaited(&applied),
         applied_when: AppliedWhen::Observed(applied),
-        undo: Undo::by(undo_effect, AppliedWhen::Observed(undone.clone()), awaited(&undone)),
+        undo: Undo::by(
+            undo_effect,
+            AppliedWhen::Observed(undone.clone()),
+            awaited(&undone),
+        ),
         timeout: REQUEST_TIMEOUT,
     })
 }
 
 /// The check that an effect has redirected clients, and the effect that directs them back.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects redirect no clients")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other effects redirect no clients"
+)]
 fn result_and_inverse(effect: &Effect) -> Option<(Check, Effect)> {
     Some(match effect.clone() {
-        Effect::SetServiceSelector { service, key, from, to } => (
-            Check::Route(RouteIs::Selecting { service: service.clone(), key: key.clone(), value: to.clone() }),
-            Effect::SetServiceSelector { service, key, from: to, to: from },
+        Effect::SetServiceSelector {
+            service,
+            key,
+            from,
+            to,
+        } => (
+            Check::Route(RouteIs::Selecting {
+                service: service.clone(),
+                key: key.clone(),
+                value: to.clone(),
+            }),
+            Effect::SetServiceSelector {
+                service,
+                key,
+                from: to,
+                to: from,
+            },
         ),
         Effect::Label { pod, key, from, to } => (
-            Check::Pod(pod.clone(), PodIs::Labelled { key: key.clone(), value: to.clone() }),
-            Effect::Label { pod, key, from: to, to: from },
+            Check::Pod(
+                pod.clone(),
+                PodIs::Labelled {
+                    key: key.clone(),
+                    value: to.clone(),
+                },
+            ),
+            Effect::Label {
+                pod,
+                key,
+                from: to,
+                to: from,
+            },
         ),
-        Effect::ReplaceEndpoint { service, list, from, to } => (
+        Effect::ReplaceEndpoint {
+            service,
+            list,
+            from,
+            to,
+        } => (
             Check::Route(RouteIs::Addressing {
                 service: service.clone(),
                 list: list.clone(),
                 to: PodName(to.pod.name.clone()),
                 not: from.address.clone(),
             }),
-            Effect::ReplaceEndpoint { service, list, from: to, to: from },
+            Effect::ReplaceEndpoint {
+                service,
+                list,
+                from: to,
+                to: from,
+            },
         ),
         _ => return None,
     })

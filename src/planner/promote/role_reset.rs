@@ -9,28 +9,38 @@ use crate::planner::Situation;
 
 /// Refuses if a template sets the roles. No declaration changes that.
 pub(super) fn check_fixed_roles(situation: &Situation<'_>) -> Option<Objection> {
-    let (Authority::Template(variable) | Authority::Manager(Some(variable))) = &situation.topology.authority else {
+    let (Authority::Template(variable) | Authority::Manager(Some(variable))) =
+        &situation.topology.authority
+    else {
         return None;
     };
     let RoleVariable { set, name } = variable;
-    Some(
-        Rule::RoleKept
-            .permanent(format!("the template of statefulset/{set} sets the role at every start (variable {name})")),
-    )
+    Some(Rule::RoleKept.permanent(format!(
+        "the template of statefulset/{set} sets the role at every start (variable {name})"
+    )))
 }
 
-/// Refuses unless the roles of these members are known to last. Many start scripts set them by ordinal, and cannot be read.
+/// Refuses unless the roles of these members are known to last. Many start scripts set them by
+/// ordinal, and cannot be read.
 pub(super) fn check_roles_last<'m>(
     situation: &Situation<'_>,
     members: impl IntoIterator<Item = &'m PodName>,
 ) -> Vec<Objection> {
-    let sets: BTreeMap<_, _> =
-        members.into_iter().map(|member| situation.set_of(member.as_str())).map(|set| (&set.meta.name, set)).collect();
+    let sets: BTreeMap<_, _> = members
+        .into_iter()
+        .map(|member| situation.set_of(member.as_str()))
+        .map(|set| (&set.meta.name, set))
+        .collect();
     let objection = |set: &&Workload| {
-        let several = (sets.len() > 1).then(|| "the members are in different StatefulSets".to_owned());
+        let several =
+            (sets.len() > 1).then(|| "the members are in different StatefulSets".to_owned());
         let why = start_script(situation, set).or(several)?;
         let measured = format!("the template of {} may set a role: {why}", set.display());
-        Some(Rule::RoleUndeclared.unknown(measured).hint(declare_hint(set)))
+        Some(
+            Rule::RoleUndeclared
+                .unknown(measured)
+                .hint(declare_hint(set)),
+        )
     };
     sets.values()
         .filter(|set| situation.topology.has_manual_roles() && !set.keeps_role())
@@ -39,25 +49,41 @@ pub(super) fn check_roles_last<'m>(
 }
 
 /// Describes the code of a template that runs before its server, and could set its role.
-pub(in crate::planner) fn start_script(situation: &Situation<'_>, set: &Workload) -> Option<String> {
-    let mut pods = set.ordinals().filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
+pub(in crate::planner) fn start_script(
+    situation: &Situation<'_>,
+    set: &Workload,
+) -> Option<String> {
+    let mut pods = set
+        .ordinals()
+        .filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
     let server = pods.find_map(|pod| situation.container(pod))?;
     let writers = set.init_writers(&server);
     if !writers.is_empty() {
         return Some(format!("init container {}", list(&writers)));
     }
-    let has_command = set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint);
+    let has_command = set
+        .template
+        .containers
+        .iter()
+        .any(|one| one.name == server && !one.uses_image_entrypoint);
     has_command.then(|| format!("container {server} has its own command"))
 }
 
 /// Refuses to promote a member without PVCs while another one has some.
-pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+pub(in crate::planner) fn check_persistent(
+    situation: &Situation<'_>,
+    member: &PodName,
+) -> Option<Objection> {
     let has_claims = |row: &Row| !row.claims.is_empty();
     let rows = || situation.database.rows.iter();
-    (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(|| {
-        let measured = format!("{member} has no PVC");
-        Rule::EmptyPrimary.permanent(measured).limit("the data of the primary must survive its pod")
-    })
+    (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(
+        || {
+            let measured = format!("{member} has no PVC");
+            Rule::EmptyPrimary
+                .permanent(measured)
+                .limit("the data of the primary must survive its pod")
+        },
+    )
 }
 
 pub(in crate::planner) fn declare_hint(set: &Workload) -> String {

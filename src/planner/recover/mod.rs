@@ -1,11 +1,13 @@
-//! `promote --failover` for a cluster that has lost its majority. It takes two runs, because the second one depends on what the first finds.
+//! `promote --failover` for a cluster that has lost its majority. It takes two runs, because the
+//! second one depends on what the first finds.
 //!
 //! ```text
 //! read      fence each member whose server does not respond; a helper pod records its position on its PVC
 //! recover   fence the members whose data is discarded; start the newest one alone; let the other survivors join
 //! ```
 //!
-//! A recorded position is true as long as its fence stands, and ends with it. So the second run needs no journal of the first.
+//! A recorded position is true as long as its fence stands, and ends with it. So the second run
+//! needs no journal of the first.
 
 mod positions;
 mod steps;
@@ -26,10 +28,12 @@ pub fn needs_recovery(situation: &Situation<'_>) -> bool {
     situation.topology.has_lost_majority
 }
 
-/// Plans the next run: that which reads positions, or else the recovery from `to` or from the newest member.
+/// Plans the next run: that which reads positions, or else the recovery from `to` or from the
+/// newest member.
 ///
 /// # Errors
-/// If any check refuses it. The objections against the recovery that can be known already refuse the first run too.
+/// If any check refuses it. The objections against the recovery that can be known already refuse
+/// the first run too.
 pub fn recover(
     situation: &Situation<'_>,
     to: Option<&PodName>,
@@ -37,43 +41,88 @@ pub fn recover(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let refuse = |objections| Refusal { operation: format!("{}, recovery", situation.display()), objections };
-    let recovery = situation.recovery().filter(|_| needs_recovery(situation)).ok_or_else(|| {
-        let status = format!("see `{}`", situation.command("status", ""));
-        refuse(vec![Rule::Changed.permanent("the cluster has a majority again").hint(status)])
-    })?;
+    let refuse = |objections| Refusal {
+        operation: format!("{}, recovery", situation.display()),
+        objections,
+    };
+    let recovery = situation
+        .recovery()
+        .filter(|_| needs_recovery(situation))
+        .ok_or_else(|| {
+            let status = format!("see `{}`", situation.command("status", ""));
+            refuse(vec![
+                Rule::Changed
+                    .permanent("the cluster has a majority again")
+                    .hint(status),
+            ])
+        })?;
     let positions = positions(situation);
-    let mut accepted = request.overrides.accept(objections(situation, &positions, request)).map_err(refuse)?;
+    let mut accepted = request
+        .overrides
+        .accept(objections(situation, &positions, request))
+        .map_err(refuse)?;
 
     let plan = if positions.iter().any(|one| one.source == Source::Unread) {
-        let phases = steps::read(situation, recovery, &positions).map_err(|one| refuse(vec![one]))?;
-        let summary = "loses nothing; a second plan then starts the cluster from the newest member".to_owned();
-        Plan { summary, ..situation.plan(id, now, Goal::ReadPositions, accepted) }.with_phases(phases)
+        let phases =
+            steps::read(situation, recovery, &positions).map_err(|one| refuse(vec![one]))?;
+        let summary = "loses nothing; a second plan then starts the cluster from the newest member"
+            .to_owned();
+        Plan {
+            summary,
+            ..situation.plan(id, now, Goal::ReadPositions, accepted)
+        }
+        .with_phases(phases)
     } else {
         let newest = choose(recovery, &positions, to).map_err(|one| refuse(vec![one]))?;
-        let discarded: Vec<_> = positions.iter().filter(|one| !newest.includes(recovery, one)).collect();
-        accepted.extend(request.overrides.accept(check_loss(&discarded, request)).map_err(refuse)?);
+        let discarded: Vec<_> = positions
+            .iter()
+            .filter(|one| !newest.includes(recovery, one))
+            .collect();
+        accepted.extend(
+            request
+                .overrides
+                .accept(check_loss(&discarded, request))
+                .map_err(refuse)?,
+        );
         let plan = Plan {
             summary: summary(newest, &discarded),
             confirmations: confirmations(situation, &positions, &discarded),
-            ..situation.plan(id, now, Goal::Recover { from: newest.member.clone() }, accepted)
+            ..situation.plan(
+                id,
+                now,
+                Goal::Recover {
+                    from: newest.member.clone(),
+                },
+                accepted,
+            )
         };
-        steps::recover(situation, recovery, &positions, newest, plan).map_err(|one| refuse(vec![one]))?
+        steps::recover(situation, recovery, &positions, newest, plan)
+            .map_err(|one| refuse(vec![one]))?
     };
     // Members without a pod get commands too, and are identified by their PVCs.
-    let claims: Vec<ObjectRef> =
-        positions.iter().flat_map(|one| situation.bound_volumes(&one.member)).map(|one| one.claim).collect();
+    let claims: Vec<ObjectRef> = positions
+        .iter()
+        .flat_map(|one| situation.bound_volumes(&one.member))
+        .map(|one| one.claim)
+        .collect();
     Ok(Plan { claims, ..plan }.with_step_timeout(request.step_timeout))
 }
 
 /// The reasons against both runs.
-pub fn objections(situation: &Situation<'_>, positions: &[Position], request: &Promote) -> Vec<Objection> {
+pub fn objections(
+    situation: &Situation<'_>,
+    positions: &[Position],
+    request: &Promote,
+) -> Vec<Objection> {
     let mut found = common_objections(situation);
     // A rollout cannot end before the cluster runs.
     found.retain(|one| one.rule != Rule::Rollout);
     found.extend(check_queried(situation).or_else(|| positions::check_read(situation)));
     found.extend(check_outside_members(situation));
-    for Position { member, .. } in positions.iter().filter(|one| !situation.topology.has_role(&one.member)) {
+    for Position { member, .. } in positions
+        .iter()
+        .filter(|one| !situation.topology.has_role(&one.member))
+    {
         found.extend(check_not_ready(situation, member));
     }
     let lost: Vec<&Position> = positions.iter().filter(|one| one.is_lost()).collect();
@@ -82,21 +131,29 @@ pub fn objections(situation: &Situation<'_>, positions: &[Position], request: &P
     } else {
         found.extend(check_loss(&lost, request));
     }
-    let rule = "the node must be off: members that still run there may be the majority, and accept writes";
+    let rule =
+        "the node must be off: members that still run there may be the majority, and accept writes";
     let silent = silent_nodes(situation, positions).filter(|_| request.is_unattended);
-    found.extend(silent.map(|(node, member)| node_off_unconfirmed(node.as_str(), member.as_str(), rule)));
+    found.extend(
+        silent.map(|(node, member)| node_off_unconfirmed(node.as_str(), member.as_str(), rule)),
+    );
     found
 }
 
 /// A member that passes its readiness probe may serve clients, although it does not respond here.
 fn check_not_ready(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let pod = situation.pod(member).filter(|pod| pod.is_ready())?;
-    let is_probed = pod.containers.iter().any(|container| container.readiness_probe);
+    let is_probed = pod
+        .containers
+        .iter()
+        .any(|container| container.readiness_probe);
     (is_probed && situation.node(pod.node.as_ref()?)?.is_ready()).then(|| {
         Rule::Unresponsive
             .transient(format!("{member} is ready, but does not respond"))
             .limit("it may be part of a working majority")
-            .hint("if its node has just failed, wait a minute; if it is slow, raise --probe-timeout")
+            .hint(
+                "if its node has just failed, wait a minute; if it is slow, raise --probe-timeout",
+            )
     })
 }
 
@@ -105,10 +162,20 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
     let is_own = |name: &&String| {
         let mut hosts = name.split([' ', ':']);
         hosts.any(|host| {
-            situation.database.rows.iter().any(|row| is_at(situation.namespace(), row.pod.as_str(), None, host))
+            situation
+                .database
+                .rows
+                .iter()
+                .any(|row| is_at(situation.namespace(), row.pod.as_str(), None, host))
         })
     };
-    let outside: Vec<_> = situation.topology.members_without_pod.value()?.iter().filter(|name| !is_own(name)).collect();
+    let outside: Vec<_> = situation
+        .topology
+        .members_without_pod
+        .value()?
+        .iter()
+        .filter(|name| !is_own(name))
+        .collect();
     (!outside.is_empty()).then(|| {
         Rule::UpstreamUnknown
             .permanent(format!("the cluster also lists {}", list(&outside)))
@@ -121,30 +188,49 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
 fn check_loss(discarded: &[&Position], request: &Promote) -> Option<Objection> {
     (!discarded.is_empty() && matches!(request.failover, Some(AcceptedLoss::Bytes(_)))).then(|| {
         Rule::Loss
-            .unknown(discarded.iter().map(|one| one.describe()).collect::<Vec<_>>().join("; "))
+            .unknown(
+                discarded
+                    .iter()
+                    .map(|one| one.describe())
+                    .collect::<Vec<_>>()
+                    .join("; "),
+            )
             .limit("data that may be newer is only discarded on request")
-            .hint(format!("bring {} back, or pass --accept-loss any", names(discarded)))
+            .hint(format!(
+                "bring {} back, or pass --accept-loss any",
+                names(discarded)
+            ))
     })
 }
 
-/// The member from which the cluster starts. Of equal ones, that which needs the least change comes first.
+/// The member from which the cluster starts. Of equal ones, that which needs the least change comes
+/// first.
 fn choose<'p>(
     recovery: &dyn Recovery,
     positions: &'p [Position],
     to: Option<&PodName>,
 ) -> Result<&'p Position, Objection> {
-    let mut with_data: Vec<&Position> =
-        positions.iter().filter(|one| one.value().is_some_and(|position| position != EMPTY)).collect();
+    let mut with_data: Vec<&Position> = positions
+        .iter()
+        .filter(|one| one.value().is_some_and(|position| position != EMPTY))
+        .collect();
     with_data.sort_by_key(|one| !one.is_running());
     if let Some(to) = to {
         let requested = with_data.iter().find(|one| one.member == *to);
-        return requested.copied().ok_or_else(|| no_data(format!("{to} has no data that could be read")));
+        return requested
+            .copied()
+            .ok_or_else(|| no_data(format!("{to} has no data that could be read")));
     }
-    let newest = with_data.iter().find(|one| with_data.iter().all(|other| one.includes(recovery, other)));
+    let newest = with_data
+        .iter()
+        .find(|one| with_data.iter().all(|other| one.includes(recovery, other)));
     newest.copied().ok_or_else(|| match &with_data[..] {
         [] => no_data("no volume has data that could be read".to_owned()),
         several => Rule::Clusters
-            .permanent(format!("none of {} has all data of the others", names(several)))
+            .permanent(format!(
+                "none of {} has all data of the others",
+                names(several)
+            ))
             .limit("a person must decide which history to keep")
             .hint("choose one with --to"),
     })
@@ -166,17 +252,27 @@ fn summary(newest: &Position, discarded: &[&Position]) -> String {
     if discarded.is_empty() {
         return format!("no data loss: {newest} has all data of the other members");
     }
-    format!("DATA LOSS is possible: writes that exist only on {} are discarded", names(discarded))
+    format!(
+        "DATA LOSS is possible: writes that exist only on {} are discarded",
+        names(discarded)
+    )
 }
 
-fn confirmations(situation: &Situation<'_>, positions: &[Position], discarded: &[&Position]) -> Vec<Confirmation> {
+fn confirmations(
+    situation: &Situation<'_>,
+    positions: &[Position],
+    discarded: &[&Position],
+) -> Vec<Confirmation> {
     let loss = discarded.first().map(|first| Confirmation {
         statement: format!("the data of {} is discarded", names(discarded)),
         word: first.member.to_string(),
     });
     let mut all: Vec<_> = loss
         .into_iter()
-        .chain(silent_nodes(situation, positions).map(|(node, _)| node_off_confirmation(node.as_str())))
+        .chain(
+            silent_nodes(situation, positions)
+                .map(|(node, _)| node_off_confirmation(node.as_str())),
+        )
         .collect();
     all.dedup();
     all
@@ -187,6 +283,8 @@ fn silent_nodes<'s>(
     situation: &'s Situation<'_>,
     positions: &'s [Position],
 ) -> impl Iterator<Item = (&'s NodeName, &'s PodName)> {
-    let nodes = positions.iter().filter_map(|one| Some((situation.node_of(&one.member)?, &one.member)));
+    let nodes = positions
+        .iter()
+        .filter_map(|one| Some((situation.node_of(&one.member)?, &one.member)));
     nodes.filter(|(node, _)| situation.is_silent(node))
 }

@@ -30,7 +30,11 @@ pub enum Source {
 impl Position {
     /// The position, if it is known.
     pub fn value(&self) -> Option<&str> {
-        if let Source::Server(value) | Source::Volume(value) = &self.source { Some(value) } else { None }
+        if let Source::Server(value) | Source::Volume(value) = &self.source {
+            Some(value)
+        } else {
+            None
+        }
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -44,13 +48,17 @@ impl Position {
     /// Whether it is known to have all data of another member.
     pub(super) fn includes(&self, recovery: &dyn Recovery, other: &Self) -> bool {
         let both = self.value().zip(other.value());
-        both.is_some_and(|(own, other)| other == EMPTY || own == other || recovery.includes(own, other))
+        both.is_some_and(|(own, other)| {
+            other == EMPTY || own == other || recovery.includes(own, other)
+        })
     }
 
     pub(super) fn describe(&self) -> String {
         match &self.source {
             Source::Lost(why) => format!("{} cannot be read: {why}", self.member),
-            Source::Server(value) | Source::Volume(value) => format!("{} is at {value}", self.member),
+            Source::Server(value) | Source::Volume(value) => {
+                format!("{} is at {value}", self.member)
+            }
             Source::Unread => format!("{} was not read yet", self.member),
         }
     }
@@ -58,15 +66,33 @@ impl Position {
 
 /// The positions of all members that store data.
 pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
-    let Some(recovery) = situation.recovery() else { return Vec::new() };
-    let is_arbiter = |pod| situation.topology.member(pod).is_some_and(|one| one.stores_data == Known::Value(false));
-    let members: Vec<&PodName> =
-        situation.database.rows.iter().filter(|row| row.wanted && !is_arbiter(&row.pod)).map(|row| &row.pod).collect();
+    let Some(recovery) = situation.recovery() else {
+        return Vec::new();
+    };
+    let is_arbiter = |pod| {
+        situation
+            .topology
+            .member(pod)
+            .is_some_and(|one| one.stores_data == Known::Value(false))
+    };
+    let members: Vec<&PodName> = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && !is_arbiter(&row.pod))
+        .map(|row| &row.pod)
+        .collect();
     // Only a run that was abandoned while it read leaves that. No recovery discards every member.
-    let are_all_unread = members.iter().all(|one| situation.is_fenced(one) && recorded(situation, one).is_none());
+    let are_all_unread = members
+        .iter()
+        .all(|one| situation.is_fenced(one) && recorded(situation, one).is_none());
     let position = |member: &PodName| {
         let running = situation.with_answers(|answers| recovery.position(answers, member));
-        let source = match (running, recorded(situation, member), why_unreachable(situation, member)) {
+        let source = match (
+            running,
+            recorded(situation, member),
+            why_unreachable(situation, member),
+        ) {
             (Some(position), ..) => Source::Server(position),
             (_, _, Some(why)) => Source::Lost(why),
             (_, Some(report), _) => parse(recovery, report),
@@ -76,14 +102,24 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
             }
             _ => Source::Unread,
         };
-        let node = situation.node_of(member).cloned().or_else(|| situation.pinned_node_of(member));
-        Position { member: member.clone(), node, source }
+        let node = situation
+            .node_of(member)
+            .cloned()
+            .or_else(|| situation.pinned_node_of(member));
+        Position {
+            member: member.clone(),
+            node,
+            source,
+        }
     };
     members.iter().copied().map(position).collect()
 }
 
 fn parse(recovery: &dyn Recovery, report: &str) -> Source {
-    match report.strip_prefix(UNREADABLE).map_or_else(|| recovery.parse_report(report).ok_or(report), Err) {
+    match report
+        .strip_prefix(UNREADABLE)
+        .map_or_else(|| recovery.parse_report(report).ok_or(report), Err)
+    {
         Ok(position) => Source::Volume(position),
         Err(why) => Source::Lost(one_line(why)),
     }
@@ -91,26 +127,43 @@ fn parse(recovery: &dyn Recovery, report: &str) -> Source {
 
 /// The report of a helper pod, while the fence keeps it true.
 fn recorded<'s>(situation: &Situation<'s>, member: &PodName) -> Option<&'s str> {
-    let (claim, volume) = situation.snapshot.volumes_of(situation.set_of(member.as_str()), member).next()?;
+    let (claim, volume) = situation
+        .snapshot
+        .volumes_of(situation.set_of(member.as_str()), member)
+        .next()?;
     claim.position.as_deref().filter(|_| volume.is_fenced())
 }
 
 /// Why no helper pod could mount the volumes of a member.
 fn why_unreachable(situation: &Situation<'_>, member: &PodName) -> Option<String> {
-    let volumes: Vec<_> = situation.snapshot.volumes_of(situation.set_of(member.as_str()), member).collect();
+    let volumes: Vec<_> = situation
+        .snapshot
+        .volumes_of(situation.set_of(member.as_str()), member)
+        .collect();
     if volumes.is_empty() {
         return Some("it has no volume".to_owned());
     }
-    let node = situation.node_of(member).cloned().or_else(|| situation.pinned_node_of(member));
+    let node = situation
+        .node_of(member)
+        .cloned()
+        .or_else(|| situation.pinned_node_of(member));
     if let Some(node) = node.filter(|name| !situation.node(name).is_some_and(Node::is_ready)) {
         return Some(format!("node/{node} is down"));
     }
-    let can_mount = |node: &Node| node.is_ready() && volumes.iter().all(|(_, volume)| volume.is_accessible_from(node));
-    (!situation.snapshot.nodes.iter().any(can_mount)).then(|| "no ready node can use its volumes".to_owned())
+    let can_mount = |node: &Node| {
+        node.is_ready()
+            && volumes
+                .iter()
+                .all(|(_, volume)| volume.is_accessible_from(node))
+    };
+    (!situation.snapshot.nodes.iter().any(can_mount))
+        .then(|| "no ready node can use its volumes".to_owned())
 }
 
 /// Without these objects, a member would seem to have no volume.
 pub(super) fn check_read(situation: &Situation<'_>) -> Option<Objection> {
     let mut kinds = [Resource::Claims, Resource::Volumes, Resource::Nodes].into_iter();
-    kinds.find_map(|kind| situation.snapshot.gap(kind)).map(|gap| Rule::NotRead.unknown(gap.to_string()))
+    kinds
+        .find_map(|kind| situation.snapshot.gap(kind))
+        .map(|gap| Rule::NotRead.unknown(gap.to_string()))
 }

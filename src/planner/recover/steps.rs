@@ -1,11 +1,13 @@
 //! The steps of the two runs of a recovery.
 
 use super::{Position, Source};
-use crate::engine::{DataPlace, EMPTY, MemberServer, Rebuild, Recovering, Recovery, Rejoin, Start, Survivor};
+use crate::engine::{
+    DataPlace, EMPTY, MemberServer, Rebuild, Recovering, Recovery, Rejoin, Start, Survivor,
+};
 use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
 use crate::plan::{
-    AbsentMember, AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
-    Reversal, Step, Timeout, Undo,
+    AbsentMember, AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase,
+    Plan, PodIs, Reversal, Step, Timeout, Undo,
 };
 use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
 use crate::planner::promote::exchange::{Exchange, delete_pod, fence_step};
@@ -15,14 +17,18 @@ use crate::planner::{Situation, helper};
 /// Timeout for a server to start and to form its cluster, after a crash too.
 const START_TIMEOUT: Timeout = Timeout::seconds(600);
 
-/// Fences and stops the members that were not read yet, and reads each. The fences stay for the second run.
+/// Fences and stops the members that were not read yet, and reads each. The fences stay for the
+/// second run.
 pub(super) fn read(
     situation: &Situation<'_>,
     recovery: &dyn Recovery,
     positions: &[Position],
 ) -> Result<[Phase; 1], Objection> {
-    let unread: Vec<&PodName> =
-        positions.iter().filter(|one| one.source == Source::Unread).map(|one| &one.member).collect();
+    let unread: Vec<&PodName> = positions
+        .iter()
+        .filter(|one| one.source == Source::Unread)
+        .map(|one| &one.member)
+        .collect();
     let mut steps = stop(situation, &unread);
     for member in &unread {
         let reader = recovery.reader(member, &data_place(situation, member)?)?;
@@ -30,7 +36,11 @@ pub(super) fn read(
         if let Effect::RunHelperPod(helper) = &mut run.effect {
             helper.records_position = true;
         }
-        run.undo = Undo::by(delete.effect.clone(), AppliedWhen::Idempotent, delete.ensures.clone());
+        run.undo = Undo::by(
+            delete.effect.clone(),
+            AppliedWhen::Idempotent,
+            delete.ensures.clone(),
+        );
         steps.extend([run, delete]);
     }
     if let Some((first, member)) = steps.first_mut().zip(unread.first()) {
@@ -50,7 +60,12 @@ pub(super) fn recover(
     let place = data_place(situation, &newest.member)?;
     // A start script may found a cluster on an empty volume, which only a rebuild prevents.
     let is_kept = |one: &&Position| one.value() != Some(EMPTY) && newest.includes(recovery, one);
-    let kept = || positions.iter().filter(|one| one.member != newest.member).filter(is_kept);
+    let kept = || {
+        positions
+            .iter()
+            .filter(|one| one.member != newest.member)
+            .filter(is_kept)
+    };
     let bootstrap_as = |name: &PodName| {
         let survivor = |one: &Position| survivor(situation, one, [&newest.member, name]);
         let (first, others) = (survivor(newest), kept().map(survivor).collect::<Vec<_>>());
@@ -60,62 +75,116 @@ pub(super) fn recover(
     };
     let (mut first, mut start, mut others) = bootstrap_as(&newest.member)?;
     let mut exchange = None;
-    if needs_new_pod(&first, &start) && awaited(situation, &first.owner).any(|lower| !is_up(situation, &lower)) {
+    if needs_new_pod(&first, &start)
+        && awaited(situation, &first.owner).any(|lower| !is_up(situation, &lower))
+    {
         let set = situation.set_of(first.owner.as_str());
         let lowest = set.pod_name(set.first_ordinal);
-        let reason = format!("with OrderedReady, {} gets no pod before the lower ordinals are ready", first.owner);
+        let reason = format!(
+            "with OrderedReady, {} gets no pod before the lower ordinals are ready",
+            first.owner
+        );
         exchange = Some(Exchange::new(situation, (&lowest, &first.owner), reason)?);
         (first, start, others) = bootstrap_as(&lowest)?;
     }
 
     let joining = plan_joins(situation, recovery, (&first, others), &place);
-    let starting = || std::iter::once((&first, &start)).chain(joining.iter().map(|(one, start)| (one, start)));
-    let keeps_running =
-        |name: &PodName| starting().any(|(one, start)| one.owner == *name && !needs_new_pod(one, start));
+    let starting =
+        || std::iter::once((&first, &start)).chain(joining.iter().map(|(one, start)| (one, start)));
+    let keeps_running = |name: &PodName| {
+        starting().any(|(one, start)| one.owner == *name && !needs_new_pod(one, start))
+    };
     let members = || positions.iter().map(|one| &one.member);
     let stopped: Vec<&PodName> = members().filter(|name| !keeps_running(name)).collect();
-    let absent: Vec<&PodName> =
-        members().filter(|name| starting().all(|(one, _)| one.server.name() != **name)).collect();
+    let absent: Vec<&PodName> = members()
+        .filter(|name| starting().all(|(one, _)| one.server.name() != **name))
+        .collect();
 
     // A helper pod finds volumes by the PVCs of their owner, which an exchange replaces.
     let exchanged = joining.iter().filter(|(one, _)| one.is_exchanged());
-    let mut begin: Vec<Step> = exchanged.flat_map(|(one, start)| prepare_steps(situation, one, start)).collect();
+    let mut begin: Vec<Step> = exchanged
+        .flat_map(|(one, start)| prepare_steps(situation, one, start))
+        .collect();
     begin.extend(prepare_steps(situation, &first, &start));
-    begin.extend(start_steps(situation, &first, &start, exchange.as_ref(), true));
+    begin.extend(start_steps(
+        situation,
+        &first,
+        &start,
+        exchange.as_ref(),
+        true,
+    ));
     let name = first.server.name();
     begin.push(wait(
         format!("wait for {name} to accept writes"),
-        [Recovering::Serves.check(&name), Check::Member(name.clone(), MemberIs::Ready)],
+        [
+            Recovering::Serves.check(&name),
+            Check::Member(name.clone(), MemberIs::Ready),
+        ],
     ));
-    for old in members().filter(|one| **one != name && no_writes_routed(situation, one) != Verdict::Holds) {
+    for old in
+        members().filter(|one| **one != name && no_writes_routed(situation, one) != Verdict::Holds)
+    {
         begin.extend(plan_failover_routing(situation, old, &first.server).steps);
     }
-    begin.extend(exchange.iter().filter(|_| absent.contains(&&first.owner)).map(|one| one.rebind(&first.owner, true)));
+    begin.extend(
+        exchange
+            .iter()
+            .filter(|_| absent.contains(&&first.owner))
+            .map(|one| one.rebind(&first.owner, true)),
+    );
 
     let mut join = Vec::new();
     for (member, start) in &joining {
         let name = member.server.name();
-        let can_start =
-            !needs_new_pod(member, start) || awaited(situation, &name).all(|lower| !absent.contains(&&lower));
+        let can_start = !needs_new_pod(member, start)
+            || awaited(situation, &name).all(|lower| !absent.contains(&&lower));
         if !member.is_exchanged() {
             join.extend(prepare_steps(situation, member, start));
         }
-        join.extend(start_steps(situation, member, start, exchange.as_ref(), can_start));
-        let rejoined = [MemberIs::Rejoined, MemberIs::Ready].map(|is| Check::Member(name.clone(), is));
-        let in_sync = Step { timeout: Rebuild::TIMEOUT, ..wait(format!("wait for {name} to be in sync"), rejoined) };
+        join.extend(start_steps(
+            situation,
+            member,
+            start,
+            exchange.as_ref(),
+            can_start,
+        ));
+        let rejoined =
+            [MemberIs::Rejoined, MemberIs::Ready].map(|is| Check::Member(name.clone(), is));
+        let in_sync = Step {
+            timeout: Rebuild::TIMEOUT,
+            ..wait(format!("wait for {name} to be in sync"), rejoined)
+        };
         join.extend(can_start.then_some(in_sync));
     }
 
     plan.notes.extend(start.note.clone());
-    plan.interim_notes
-        .extend(exchange.iter().map(|one| format!("{name} gets the volumes of {}: {}", first.owner, one.reason)));
-    let left_out =
-        |pod: &&PodName| AbsentMember { pod: (*pod).clone(), node: None, is_cordoned: false, is_fenced: true };
-    plan.absent = absent.iter().filter(|pod| !situation.bound_volumes(pod).is_empty()).map(left_out).collect();
+    plan.interim_notes.extend(
+        exchange
+            .iter()
+            .map(|one| format!("{name} gets the volumes of {}: {}", first.owner, one.reason)),
+    );
+    let left_out = |pod: &&PodName| AbsentMember {
+        pod: (*pod).clone(),
+        node: None,
+        is_cordoned: false,
+        is_fenced: true,
+    };
+    plan.absent = absent
+        .iter()
+        .filter(|pod| !situation.bound_volumes(pod).is_empty())
+        .map(left_out)
+        .collect();
     Ok(plan.with_phases([
-        Phase::of(stop(situation, &stopped).into_iter().chain([point_of_no_return(situation, &name, &stopped)])),
+        Phase::of(
+            stop(situation, &stopped)
+                .into_iter()
+                .chain([point_of_no_return(situation, &name, &stopped)]),
+        ),
         Phase::of(begin),
-        Phase { on_failure: OnFailure::Conclude, ..Phase::of(join) },
+        Phase {
+            on_failure: OnFailure::Conclude,
+            ..Phase::of(join)
+        },
     ]))
 }
 
@@ -126,12 +195,21 @@ fn plan_joins(
     (first, mut others): (&Survivor, Vec<Survivor>),
     place: &DataPlace<'_>,
 ) -> Vec<(Survivor, Start)> {
-    others.sort_by_key(|one| situation.database.rows.iter().position(|row| row.pod == one.server.name()));
+    others.sort_by_key(|one| {
+        situation
+            .database
+            .rows
+            .iter()
+            .position(|row| row.pod == one.server.name())
+    });
     let mut joining: Vec<(Survivor, Start)> = Vec::new();
     for member in others {
-        let Some(start) = recovery.join(&member, first, place) else { continue };
-        let starts =
-            |name: PodName| first.server.name() == name || joining.iter().any(|(one, _)| one.server.name() == name);
+        let Some(start) = recovery.join(&member, first, place) else {
+            continue;
+        };
+        let starts = |name: PodName| {
+            first.server.name() == name || joining.iter().any(|(one, _)| one.server.name() == name)
+        };
         // Nobody would send its commands to a member that starts only after a rebuild.
         if start.commands.is_empty()
             || !needs_new_pod(&member, &start)
@@ -150,10 +228,24 @@ fn survivor(situation: &Situation<'_>, data: &Position, exchanged: [&PodName; 2]
         _ => &data.member,
     };
     let is_running = data.is_running() && *name == data.member;
-    let uid = situation.pod(name).filter(|_| is_running).map_or_else(Uid::default, |pod| pod.meta.uid.clone());
+    let uid = situation
+        .pod(name)
+        .filter(|_| is_running)
+        .map_or_else(Uid::default, |pod| pod.meta.uid.clone());
     let container = situation.container_of(name);
-    let server = MemberServer { pod: ObjectRef { name: name.to_string(), uid }, container, host: None };
-    Survivor { owner: data.member.clone(), server, is_running }
+    let server = MemberServer {
+        pod: ObjectRef {
+            name: name.to_string(),
+            uid,
+        },
+        container,
+        host: None,
+    };
+    Survivor {
+        owner: data.member.clone(),
+        server,
+        is_running,
+    }
 }
 
 fn needs_new_pod(member: &Survivor, start: &Start) -> bool {
@@ -161,20 +253,35 @@ fn needs_new_pod(member: &Survivor, start: &Start) -> bool {
 }
 
 /// The members that must be ready before the controller creates the pod of this one.
-fn awaited<'s>(situation: &Situation<'s>, member: &PodName) -> impl Iterator<Item = PodName> + use<'s> {
+fn awaited<'s>(
+    situation: &Situation<'s>,
+    member: &PodName,
+) -> impl Iterator<Item = PodName> + use<'s> {
     let set = situation.set_of(member.as_str());
-    let own = set.ordinal_of(member.as_str()).filter(|_| set.pod_management == PodManagement::OrderedReady);
-    set.ordinals().filter(move |ordinal| Some(*ordinal) < own).map(|ordinal| set.pod_name(ordinal))
+    let own = set
+        .ordinal_of(member.as_str())
+        .filter(|_| set.pod_management == PodManagement::OrderedReady);
+    set.ordinals()
+        .filter(move |ordinal| Some(*ordinal) < own)
+        .map(|ordinal| set.pod_name(ordinal))
 }
 
 fn is_up(situation: &Situation<'_>, member: &PodName) -> bool {
-    situation.topology.has_role(member) && situation.pod(member).is_some_and(crate::model::Pod::is_ready)
+    situation.topology.has_role(member)
+        && situation
+            .pod(member)
+            .is_some_and(crate::model::Pod::is_ready)
 }
 
 /// Fences all these members first, so that none starts again while another one stops.
 fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
-    let needs_fence = |member: &&&PodName| !situation.is_fenced(member) && !situation.bound_volumes(member).is_empty();
-    let fences = members.iter().filter(needs_fence).map(|member| fence_step(situation, member));
+    let needs_fence = |member: &&&PodName| {
+        !situation.is_fenced(member) && !situation.bound_volumes(member).is_empty()
+    };
+    let fences = members
+        .iter()
+        .filter(needs_fence)
+        .map(|member| fence_step(situation, member));
     let deletions = members.iter().filter_map(|member| {
         let mut step = delete_pod(situation, &scheduled_pod(situation, member)?);
         // A server that does not respond has nothing to finish, and often ignores the signal.
@@ -189,29 +296,61 @@ fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
 }
 
 fn scheduled_pod(situation: &Situation<'_>, member: &PodName) -> Option<ObjectRef> {
-    situation.pod(member).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
+    situation
+        .pod(member)
+        .filter(|pod| pod.node.is_some())
+        .map(|pod| ObjectRef::of(&pod.meta))
 }
 
-/// No engine can take back the start of a new cluster, nor tell whether a command for that has been applied in part.
+/// No engine can take back the start of a new cluster, nor tell whether a command for that has been
+/// applied in part.
 fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&PodName]) -> Step {
     let is_reachable = |member: &&&PodName| {
-        situation.node_of(member).and_then(|name| situation.node(name)).is_some_and(crate::model::Node::is_ready)
+        situation
+            .node_of(member)
+            .and_then(|name| situation.node(name))
+            .is_some_and(crate::model::Node::is_ready)
     };
-    let fenced =
-        stopped.iter().map(|one| Check::Member((*one).clone(), MemberIs::Fenced(situation.bound_volumes(one))));
-    let gone = stopped.iter().filter(is_reachable).filter_map(|one| scheduled_pod(situation, one));
+    let fenced = stopped.iter().map(|one| {
+        Check::Member(
+            (*one).clone(),
+            MemberIs::Fenced(situation.bound_volumes(one)),
+        )
+    });
+    let gone = stopped
+        .iter()
+        .filter(is_reachable)
+        .filter_map(|one| scheduled_pod(situation, one));
     let requires = fenced.chain(gone.map(|pod| Check::Pod(pod, PodIs::Deleted)));
-    let effect = Effect::Wait { description: "keep the cluster as it is".to_owned() };
-    let by = Box::new(Reversal { effect, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() });
+    let effect = Effect::Wait {
+        description: "keep the cluster as it is".to_owned(),
+    };
+    let by = Box::new(Reversal {
+        effect,
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    });
     Step {
-        requires: requires.chain([Recovering::NobodyServes.check(first)]).collect(),
-        undo: Undo::PointOfNoReturn { by, why: "the fenced members would be a second cluster".to_owned() },
-        ..wait("make sure that no other member can accept writes".to_owned(), [])
+        requires: requires
+            .chain([Recovering::NobodyServes.check(first)])
+            .collect(),
+        undo: Undo::PointOfNoReturn {
+            by,
+            why: "the fenced members would be a second cluster".to_owned(),
+        },
+        ..wait(
+            "make sure that no other member can accept writes".to_owned(),
+            [],
+        )
     }
 }
 
 fn prepare_steps(situation: &Situation<'_>, member: &Survivor, start: &Start) -> Vec<Step> {
-    start.prepare.iter().flat_map(|work| helper_steps(situation, &member.owner, work)).collect()
+    start
+        .prepare
+        .iter()
+        .flat_map(|work| helper_steps(situation, &member.owner, work))
+        .collect()
 }
 
 /// Gives the prepared volumes of a survivor to its server, and sends its commands.
@@ -229,40 +368,80 @@ fn start_steps(
         // Its name is needed, and its node has stopped it or has been declared to be off.
         let old_pod = scheduled_pod(situation, &name);
         steps.extend(old_pod.iter().map(|pod| Step {
-            effect: Effect::DeletePod { pod: pod.clone(), grace_seconds: 0 },
+            effect: Effect::DeletePod {
+                pod: pod.clone(),
+                grace_seconds: 0,
+            },
             ensures: vec![Check::Pod(pod.clone(), PodIs::Deleted)],
             applied_when: AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Deleted)),
             when: crate::plan::When::UnlessApplied,
             ..delete_pod(situation, pod)
         }));
-        steps.push(Step { ensures: starts, ..exchange.rebind(&name, false) });
+        steps.push(Step {
+            ensures: starts,
+            ..exchange.rebind(&name, false)
+        });
     } else if needs_new_pod(member, start) {
         let unfence = set_fence(&name, &situation.bound_volumes(&name), false);
-        steps.push(Step { ensures: starts, timeout: Rebuild::TIMEOUT, ..unfence });
+        steps.push(Step {
+            ensures: starts,
+            timeout: Rebuild::TIMEOUT,
+            ..unfence
+        });
     }
-    let undo = Undo::NotNeeded { why: "the new cluster stays".to_owned() };
-    steps.extend(start.commands.iter().map(|effect| Step::idempotent(effect.clone(), undo.clone(), START_TIMEOUT)));
+    let undo = Undo::NotNeeded {
+        why: "the new cluster stays".to_owned(),
+    };
+    steps.extend(
+        start
+            .commands
+            .iter()
+            .map(|effect| Step::idempotent(effect.clone(), undo.clone(), START_TIMEOUT)),
+    );
     steps
 }
 
 fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &Rejoin) -> [Step; 2] {
-    let volumes = (HelperVolumes::Fenced(situation.bound_volumes(member)), situation.pinned_node_of(member));
+    let volumes = (
+        HelperVolumes::Fenced(situation.bound_volumes(member)),
+        situation.pinned_node_of(member),
+    );
     let [mut run, delete] = helper::steps((member, &situation.container_of(member)), volumes, work);
-    run.requires.extend(scheduled_pod(situation, member).map(|pod| Check::Pod(pod, PodIs::Deleted)));
+    run.requires
+        .extend(scheduled_pod(situation, member).map(|pod| Check::Pod(pod, PodIs::Deleted)));
     [run, delete]
 }
 
 fn wait(description: String, until: impl IntoIterator<Item = Check>) -> Step {
-    let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
-    Step { ensures: until.into_iter().collect(), ..Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "it changes nothing".to_owned(),
+    };
+    Step {
+        ensures: until.into_iter().collect(),
+        ..Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT)
+    }
 }
 
 fn data_place<'s>(situation: &Situation<'s>, member: &PodName) -> Result<DataPlace<'s>, Objection> {
-    let (set, name) = (situation.set_of(member.as_str()), situation.container_of(member));
+    let (set, name) = (
+        situation.set_of(member.as_str()),
+        situation.container_of(member),
+    );
     let container = set.template.containers.iter().find(|one| one.name == name);
-    let container =
-        container.ok_or_else(|| Rule::Settings.permanent(format!("the template has no container {name}")))?;
-    let is_claimed = |volume: &String| set.claim_templates.iter().any(|template| template.name == *volume);
-    let mounts = container.mounts.iter().filter(|(volume, _)| is_claimed(volume)).map(|(_, path)| path.as_str());
-    Ok(DataPlace { container, mounts: mounts.collect() })
+    let container = container
+        .ok_or_else(|| Rule::Settings.permanent(format!("the template has no container {name}")))?;
+    let is_claimed = |volume: &String| {
+        set.claim_templates
+            .iter()
+            .any(|template| template.name == *volume)
+    };
+    let mounts = container
+        .mounts
+        .iter()
+        .filter(|(volume, _)| is_claimed(volume))
+        .map(|(_, path)| path.as_str());
+    Ok(DataPlace {
+        container,
+        mounts: mounts.collect(),
+    })
 }

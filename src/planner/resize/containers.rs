@@ -1,4 +1,5 @@
-//! CPU and memory without a restart: the pods first, then their template, while `OnDelete` keeps the controller from replacing them.
+//! CPU and memory without a restart: the pods first, then their template, while `OnDelete` keeps
+//! the controller from replacing them.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +8,12 @@ use jiff::Timestamp;
 use super::{CONTROLLER_TIMEOUT, check_gitops, check_operator, check_revision, members};
 use crate::engine::FixedSettings;
 use crate::model::{
-    ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity, parse_quantity,
+    ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity,
+    parse_quantity,
 };
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources, RunId, SetHas, Step,
-    Timeout, Undo, UndoRules, WorkloadRef,
+    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources,
+    RunId, SetHas, Step, Timeout, Undo, UndoRules, WorkloadRef,
 };
 use crate::planner::objections::{check_not_deleting, check_required_reads};
 use crate::planner::restart::hold_step;
@@ -42,12 +44,20 @@ pub struct ContainerSizes {
     pub restarts_for: Vec<String>,
 }
 
-/// Adds the limits that the user has left out: one that equals its request follows it, another one stays.
+/// Adds the limits that the user has left out: one that equals its request follows it, another one
+/// stays.
 fn with_limits(mut to: Resources, old: &Resources) -> Resources {
     for (name, request) in &to.requests {
-        let Some(limit) = old.limits.get(name) else { continue };
-        let follows = old.requests.get(name).is_some_and(|old| is_same_quantity(old, limit));
-        to.limits.entry(name.clone()).or_insert_with(|| if follows { request } else { limit }.clone());
+        let Some(limit) = old.limits.get(name) else {
+            continue;
+        };
+        let follows = old
+            .requests
+            .get(name)
+            .is_some_and(|old| is_same_quantity(old, limit));
+        to.limits
+            .entry(name.clone())
+            .or_insert_with(|| if follows { request } else { limit }.clone());
     }
     to
 }
@@ -58,7 +68,11 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
     for (name, request) in &to.requests {
         let (old, limit) = (&sizes.template, to.limits.get(name));
         if !old.requests.contains_key(name) || limit.is_some() && !old.limits.contains_key(name) {
-            let missing = if old.requests.contains_key(name) { "limit" } else { "request" };
+            let missing = if old.requests.contains_key(name) {
+                "limit"
+            } else {
+                "request"
+            };
             let rule = "a value that is added in place could not be removed again";
             found.push(
                 Rule::Resources
@@ -87,8 +101,13 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
         }
     }
     let new = amount(to.limits.get("memory"));
-    if let Some((pod, _)) = sizes.pods.iter().find(|(_, old)| new.is_some() && new < amount(old.limits.get("memory"))) {
-        let objection = Rule::LessMemory.permanent(format!("the memory limit of {pod} would be lower"));
+    if let Some((pod, _)) = sizes
+        .pods
+        .iter()
+        .find(|(_, old)| new.is_some() && new < amount(old.limits.get("memory")))
+    {
+        let objection =
+            Rule::LessMemory.permanent(format!("the memory limit of {pod} would be lower"));
         found.push(objection.hint("lower these settings first"));
     }
     found
@@ -104,11 +123,17 @@ pub fn resize_containers(
     sizes: &ContainerSizes,
     (id, now): (RunId, Timestamp),
 ) -> Result<Plan, Refusal> {
-    let (set, container, to) =
-        (situation.workload, &request.container, with_limits(request.to.clone(), &sizes.template));
+    let (set, container, to) = (
+        situation.workload,
+        &request.container,
+        with_limits(request.to.clone(), &sizes.template),
+    );
     let mut found = check_required_reads(situation);
     found.extend(
-        check_not_deleting(situation).into_iter().chain(check_revision(situation)).chain(objections(sizes, &to)),
+        check_not_deleting(situation)
+            .into_iter()
+            .chain(check_revision(situation))
+            .chain(objections(sizes, &to)),
     );
     found.extend(check_operator(situation, "the resources", |_| None));
     found.extend(check_gitops(
@@ -118,60 +143,106 @@ pub fn resize_containers(
     let accepted = request
         .overrides
         .accept(found)
-        .map_err(|objections| Refusal { operation: format!("{}, resize", situation.display()), objections })?;
+        .map_err(|objections| Refusal {
+            operation: format!("{}, resize", situation.display()),
+            objections,
+        })?;
     let previous = |old: &Resources| {
         let mut old = old.clone();
-        old.requests.retain(|name, _| to.requests.contains_key(name));
+        old.requests
+            .retain(|name, _| to.requests.contains_key(name));
         old.limits.retain(|name, _| to.limits.contains_key(name));
         old
     };
     let step = |effect, back| {
         let undo = Undo::by(Effect::Resize(back), AppliedWhen::Idempotent, Vec::new());
-        Step::idempotent(Effect::Resize(effect), undo, request.step_timeout.unwrap_or(CONTROLLER_TIMEOUT))
+        Step::idempotent(
+            Effect::Resize(effect),
+            undo,
+            request.step_timeout.unwrap_or(CONTROLLER_TIMEOUT),
+        )
     };
     let resize_pod = |member: &PodName| {
-        let effect = |to| ResizeEffect::Pod { member: member.clone(), container: container.clone(), to };
-        Some(step(effect(to.clone()), effect(previous(sizes.pods.get(member)?))))
+        let effect = |to| ResizeEffect::Pod {
+            member: member.clone(),
+            container: container.clone(),
+            to,
+        };
+        Some(step(
+            effect(to.clone()),
+            effect(previous(sizes.pods.get(member)?)),
+        ))
     };
     let updated = Check::Set(SetHas::UpdatedPods(WorkloadRef::of(set)));
     let undo = UndoRules {
         // During a later rollout, the pods could not be marked as updated.
         requires_if_finished: vec![updated.clone()],
-        notes: vec!["if the server has grown beyond its previous memory limit, it may be killed".to_owned()],
+        notes: vec![
+            "if the server has grown beyond its previous memory limit, it may be killed".to_owned(),
+        ],
         ..UndoRules::default()
     };
     // A pending resize could take effect at any time.
-    let pods =
-        Phase { on_failure: OnFailure::RollBack, undo, ..Phase::of(members(situation).iter().filter_map(resize_pod)) };
+    let pods = Phase {
+        on_failure: OnFailure::RollBack,
+        undo,
+        ..Phase::of(members(situation).iter().filter_map(resize_pod))
+    };
     let from = previous(&sizes.template);
     let effect = |from: &Resources, to: &Resources| ResizeEffect::PodTemplate {
         container: container.clone(),
         from: from.clone(),
         to: to.clone(),
     };
-    let template = Step { ensures: vec![updated], ..step(effect(&from, &to), effect(&to, &from)) };
+    let template = Step {
+        ensures: vec![updated],
+        ..step(effect(&from, &to), effect(&to, &from))
+    };
     let steps = if set.update == UpdateStrategy::OnDelete {
         vec![template]
     } else {
         let hold = hold_step(set, true);
-        let undo = Undo::by(hold.effect.clone(), hold.applied_when.clone(), hold.ensures.clone());
-        vec![hold, template, Step { undo, ..hold_step(set, false) }]
+        let undo = Undo::by(
+            hold.effect.clone(),
+            hold.applied_when.clone(),
+            hold.ensures.clone(),
+        );
+        vec![
+            hold,
+            template,
+            Step {
+                undo,
+                ..hold_step(set, false)
+            },
+        ]
     };
     let summary = format!("container {container}: {from} -> {to}; nothing restarts");
     let plan = situation.plan(id, now, Goal::Resize(Resized::Containers), accepted);
-    Ok(Plan { summary, notes: notes(situation, &to), ..plan }.with_phases([pods, Phase::of(steps)]))
+    Ok(Plan {
+        summary,
+        notes: notes(situation, &to),
+        ..plan
+    }
+    .with_phases([pods, Phase::of(steps)]))
 }
 
 fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
     let FixedSettings { memory, cpu } = situation.engine.fixed_settings;
-    let settings: Vec<&str> = to.requests.keys().map(|name| if name == "cpu" { cpu } else { memory }).collect();
+    let settings: Vec<&str> = to
+        .requests
+        .keys()
+        .map(|name| if name == "cpu" { cpu } else { memory })
+        .collect();
     let source = match &situation.database.head.owner {
         Some(owner) if owner.reverts => "Git",
         Some(_) => "the Helm values",
         None => "its manifest",
     };
     vec![
-        format!("the server does not adjust these settings by itself: {}", settings.join(", ")),
+        format!(
+            "the server does not adjust these settings by itself: {}",
+            settings.join(", ")
+        ),
         format!("set the same resources in {source}: applying the old ones restarts the pods"),
     ]
 }

@@ -7,8 +7,8 @@ use super::{claim_of, members, orphaned_claims};
 use crate::model::{Claim, Expansion, Objection, PodName, Resource, Rule, Verdict};
 use crate::phrase::{bytes, clause, kubectl, quantity};
 use crate::plan::{
-    Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized, RestartKind, RunId, Step,
-    StorageChange, Timeout, Undo,
+    Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized,
+    RestartKind, RunId, Step, StorageChange, Timeout, Undo,
 };
 use crate::planner::{Restart, Situation};
 
@@ -27,7 +27,10 @@ pub struct Quota {
 }
 
 fn member_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
-    members(situation).iter().filter_map(|member| claim_of(situation, storage, member)).collect()
+    members(situation)
+        .iter()
+        .filter_map(|member| claim_of(situation, storage, member))
+        .collect()
 }
 
 /// The PVCs that are still to be patched or waited for, in order.
@@ -35,8 +38,11 @@ pub(super) fn remaining<'a>(situation: &Situation<'a>, storage: &StorageChange) 
     let orphaned = orphaned_claims(situation, storage)
         .into_iter()
         .filter(|claim| check_claim(situation, storage, claim).is_none());
-    let all = member_claims(situation, storage).into_iter().chain(orphaned);
-    all.filter(|claim| is_expanded(situation, storage, claim) != Verdict::Holds).collect()
+    let all = member_claims(situation, storage)
+        .into_iter()
+        .chain(orphaned);
+    all.filter(|claim| is_expanded(situation, storage, claim) != Verdict::Holds)
+        .collect()
 }
 
 pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> Vec<Objection> {
@@ -49,56 +55,118 @@ pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> 
 }
 
 /// The reason why a PVC cannot get the new size.
-pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Option<Objection> {
+pub(super) fn check_claim(
+    situation: &Situation<'_>,
+    storage: &StorageChange,
+    claim: &Claim,
+) -> Option<Objection> {
     let (name, size) = (&claim.meta.name, storage.volume.bytes?);
     let copy = |flags: &str| {
-        let pvc = if situation.workload.claim_templates.len() > 1 { " --pvc {}" } else { "" };
-        let template = format!("stateful migrate {{}} --size {}{flags} -n {{}}{pvc}", quantity(size));
-        let words: [&dyn std::fmt::Display; 3] = [&storage.set, &claim.meta.namespace, &storage.volume.template];
-        format!("copy the data to new volumes: `{}`", kubectl(&template, &words[..template.matches("{}").count()]))
+        let pvc = if situation.workload.claim_templates.len() > 1 {
+            " --pvc {}"
+        } else {
+            ""
+        };
+        let template = format!(
+            "stateful migrate {{}} --size {}{flags} -n {{}}{pvc}",
+            quantity(size)
+        );
+        let words: [&dyn std::fmt::Display; 3] = [
+            &storage.set,
+            &claim.meta.namespace,
+            &storage.volume.template,
+        ];
+        format!(
+            "copy the data to new volumes: `{}`",
+            kubectl(&template, &words[..template.matches("{}").count()])
+        )
     };
-    let (Some(requested), Some(capacity), None) = (claim.requested_bytes, claim.capacity_bytes, claim.meta.deleting)
-    else {
-        let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
+    let (Some(requested), Some(capacity), None) = (
+        claim.requested_bytes,
+        claim.capacity_bytes,
+        claim.meta.deleting,
+    ) else {
+        let state = if claim.meta.deleting.is_some() {
+            "terminating"
+        } else {
+            &claim.phase
+        };
         return Some(Rule::Claim.permanent(format!("pvc/{name} is {state}")));
     };
     match claim.expansion() {
         // Kubernetes accepts a smaller request after such a failure.
         Expansion::Infeasible(_) if capacity < size && size < requested => None,
         Expansion::Infeasible(why) | Expansion::Failing(why) => {
-            let measured = format!("the expansion of pvc/{name} to {} has failed: {}", bytes(requested), clause(why));
-            let hint =
-                format!("fix that, or request less than the driver has refused, or {}", copy(" --storage-class CLASS"));
-            Some(Rule::Resize.permanent(measured).limit("the earlier expansion must succeed first").hint(hint))
+            let measured = format!(
+                "the expansion of pvc/{name} to {} has failed: {}",
+                bytes(requested),
+                clause(why)
+            );
+            let hint = format!(
+                "fix that, or request less than the driver has refused, or {}",
+                copy(" --storage-class CLASS")
+            );
+            Some(
+                Rule::Resize
+                    .permanent(measured)
+                    .limit("the earlier expansion must succeed first")
+                    .hint(hint),
+            )
         }
         _ if size == requested => None,
-        Expansion::InProgress(_) | Expansion::AwaitsNode { .. } if is_mounted(situation, claim) || size < requested => {
+        Expansion::InProgress(_) | Expansion::AwaitsNode { .. }
+            if is_mounted(situation, claim) || size < requested =>
+        {
             let objection = Rule::Resize
-                .permanent(format!("pvc/{name} is being expanded to {}", bytes(requested)))
+                .permanent(format!(
+                    "pvc/{name} is being expanded to {}",
+                    bytes(requested)
+                ))
                 .limit("one expansion at a time");
             Some(objection.hint(format!("finish it with --size {}", quantity(requested))))
         }
         _ if size < capacity.max(requested) => {
-            let measured = format!("pvc/{name} has {}, more than {}", bytes(capacity), bytes(size));
-            Some(Rule::Fit.permanent(measured).limit("a volume cannot shrink").hint(copy("")))
+            let measured = format!(
+                "pvc/{name} has {}, more than {}",
+                bytes(capacity),
+                bytes(size)
+            );
+            Some(
+                Rule::Fit
+                    .permanent(measured)
+                    .limit("a volume cannot shrink")
+                    .hint(copy("")),
+            )
         }
         // Without the permission to read classes, the dry run of the patch decides.
         _ if situation.snapshot.gap(Resource::Classes).is_some() => None,
         Expansion::Complete | Expansion::InProgress(_) | Expansion::AwaitsNode { .. } => {
             let mut classes = situation.snapshot.classes.iter();
-            let measured =
-                format!("StorageClass {} does not allow expansion", claim.class.as_deref().unwrap_or("\"\""));
-            (!classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable)).then(|| {
-                let mut usages = situation.snapshot.usage.iter().filter(|usage| usage.claim == claim.name());
+            let measured = format!(
+                "StorageClass {} does not allow expansion",
+                claim.class.as_deref().unwrap_or("\"\"")
+            );
+            (!classes
+                .any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable))
+            .then(|| {
+                let mut usages = situation
+                    .snapshot
+                    .usage
+                    .iter()
+                    .filter(|usage| usage.claim == claim.name());
                 let hint = if usages.any(|usage| usage.is_node_disk(capacity)) {
                     format!(
-                        "it is a directory that can use the whole disk of its node already; for more, {}",
+                        "it is a directory that can use the whole disk of its node already; for \
+                         more, {}",
                         copy(" --storage-class CLASS")
                     )
                 } else {
                     copy("")
                 };
-                Rule::Class.permanent(measured).limit("the class must have allowVolumeExpansion").hint(hint)
+                Rule::Class
+                    .permanent(measured)
+                    .limit("the class must have allowVolumeExpansion")
+                    .hint(hint)
             })
         }
     }
@@ -112,11 +180,18 @@ pub fn check_quotas(
     quotas: &[Quota],
 ) -> Option<Objection> {
     let is_copy = kind == RestartKind::Migration;
-    let mut claims = if is_copy { member_claims(situation, storage) } else { remaining(situation, storage) };
+    let mut claims = if is_copy {
+        member_claims(situation, storage)
+    } else {
+        remaining(situation, storage)
+    };
     claims.retain(|claim| !super::is_changed(storage, claim));
     quotas.iter().find_map(|quota| {
         let counted = |class: Option<&String>, size: Option<u64>| {
-            i128::from(size.filter(|_| quota.class.is_none() || quota.class.as_ref() == class).unwrap_or(0))
+            i128::from(
+                size.filter(|_| quota.class.is_none() || quota.class.as_ref() == class)
+                    .unwrap_or(0),
+            )
         };
         let (mut growth, mut needed) = (0, 0);
         for claim in &claims {
@@ -131,9 +206,17 @@ pub fn check_quotas(
         }
         let needed = u64::try_from(needed).unwrap_or(u64::MAX);
         let measured = format!("the PVCs need {} more", bytes(needed));
-        let rule = format!("resourcequota/{} has {} left", quota.name, bytes(quota.free_bytes));
-        (needed > quota.free_bytes)
-            .then(|| Rule::Fit.permanent(measured).limit(&rule).hint("raise the quota, or request less"))
+        let rule = format!(
+            "resourcequota/{} has {} left",
+            quota.name,
+            bytes(quota.free_bytes)
+        );
+        (needed > quota.free_bytes).then(|| {
+            Rule::Fit
+                .permanent(measured)
+                .limit(&rule)
+                .hint("raise the quota, or request less")
+        })
     })
 }
 
@@ -146,53 +229,98 @@ pub(in crate::planner) fn plan_expansion(
     let storage = restart.rolling.storage.as_ref()?;
     let (claims, bytes) = (remaining(situation, storage), storage.volume.bytes?);
     let step = |claims: &[&Claim]| {
-        let refs: Vec<ObjectRef> = claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect();
+        let refs: Vec<ObjectRef> = claims
+            .iter()
+            .map(|claim| ObjectRef::of(&claim.meta))
+            .collect();
         // A file system may not use a few more blocks.
-        let growing = claims.iter().filter(|claim| claim.capacity_bytes < Some(bytes - bytes / 50));
+        let growing = claims
+            .iter()
+            .filter(|claim| claim.capacity_bytes < Some(bytes - bytes / 50));
         let measured = growing.filter_map(|claim| {
             Some(Check::Claim(
                 ObjectRef::of(&claim.meta),
                 ClaimIs::GrownBeyond(own_usage(situation, claim)?.capacity_bytes),
             ))
         });
-        let ensures =
-            refs.iter().cloned().map(|claim| Check::Claim(claim, ClaimIs::Expanded)).chain(measured).collect();
-        let undo =
-            Undo::Impossible { why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".to_owned() };
-        let timeout = Timeout::seconds(EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()));
+        let ensures = refs
+            .iter()
+            .cloned()
+            .map(|claim| Check::Claim(claim, ClaimIs::Expanded))
+            .chain(measured)
+            .collect();
+        let undo = Undo::Impossible {
+            why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".to_owned(),
+        };
+        let timeout = Timeout::seconds(
+            EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()),
+        );
         Step {
             ensures,
-            ..Step::idempotent(Effect::Resize(ResizeEffect::Claims { claims: refs, bytes }), undo, timeout)
+            ..Step::idempotent(
+                Effect::Resize(ResizeEffect::Claims {
+                    claims: refs,
+                    bytes,
+                }),
+                undo,
+                timeout,
+            )
         }
     };
     let (first, others) = claims.split_at_checked(1)?;
-    let steps = [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step);
+    let steps = [first, others]
+        .into_iter()
+        .filter(|claims| !claims.is_empty())
+        .map(step);
     let unmounted = claims.iter().filter(|claim| !is_mounted(situation, claim));
     Some(Plan {
         notes: unmounted
-            .map(|claim| format!("the file system of pvc/{} grows when it is mounted", claim.meta.name))
+            .map(|claim| {
+                format!(
+                    "the file system of pvc/{} grows when it is mounted",
+                    claim.meta.name
+                )
+            })
             .collect(),
         interim_notes: vec![
-            "only if the driver needs it, a second plan restarts the members in the order of roles".to_owned(),
+            "only if the driver needs it, a second plan restarts the members in the order of roles"
+                .to_owned(),
         ],
-        phases: vec![Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }],
+        phases: vec![Phase {
+            on_failure: OnFailure::Close,
+            ..Phase::of(steps)
+        }],
         ..situation.plan(id, now, Goal::Resize(Resized::Volumes), Vec::new())
     })
 }
 
 fn is_mounted(situation: &Situation<'_>, claim: &Claim) -> bool {
-    let scheduled =
-        situation.snapshot.pods.iter().filter(|pod| pod.node.is_some() && pod.meta.namespace == claim.meta.namespace);
-    scheduled.flat_map(|pod| &pod.claims).any(|(_, name)| name.0 == claim.meta.name)
+    let scheduled = situation
+        .snapshot
+        .pods
+        .iter()
+        .filter(|pod| pod.node.is_some() && pod.meta.namespace == claim.meta.namespace);
+    scheduled
+        .flat_map(|pod| &pod.claims)
+        .any(|(_, name)| name.0 == claim.meta.name)
 }
 
 /// Whether the disk of a member has grown, but not its mounted file system.
-pub(in crate::planner) fn needs_remount(situation: &Situation<'_>, storage: &StorageChange, member: &PodName) -> bool {
-    claim_of(situation, storage, member)
-        .is_some_and(|claim| matches!(claim.expansion(), Expansion::AwaitsNode { .. }) && is_mounted(situation, claim))
+pub(in crate::planner) fn needs_remount(
+    situation: &Situation<'_>,
+    storage: &StorageChange,
+    member: &PodName,
+) -> bool {
+    claim_of(situation, storage, member).is_some_and(|claim| {
+        matches!(claim.expansion(), Expansion::AwaitsNode { .. }) && is_mounted(situation, claim)
+    })
 }
 
-pub(in crate::planner) fn is_expanded(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Verdict {
+pub(in crate::planner) fn is_expanded(
+    situation: &Situation<'_>,
+    storage: &StorageChange,
+    claim: &Claim,
+) -> Verdict {
     let name = &claim.meta.name;
     let is_overdue = |since: Timestamp| {
         situation
@@ -203,30 +331,52 @@ pub(in crate::planner) fn is_expanded(situation: &Situation<'_>, storage: &Stora
             .is_ok_and(|time: std::time::Duration| time >= storage.restart_after.duration())
     };
     match claim.expansion() {
-        _ if claim.requested_bytes != storage.volume.bytes => {
-            Verdict::broken(format!("another user or controller changed the size of pvc/{name}"))
-        }
+        _ if claim.requested_bytes != storage.volume.bytes => Verdict::broken(format!(
+            "another user or controller changed the size of pvc/{name}"
+        )),
         Expansion::Complete => Verdict::Holds,
-        Expansion::AwaitsNode { since, needs_remount }
-            if needs_remount || !is_mounted(situation, claim) || since.is_some_and(is_overdue) =>
-        {
+        Expansion::AwaitsNode {
+            since,
+            needs_remount,
+        } if needs_remount || !is_mounted(situation, claim) || since.is_some_and(is_overdue) => {
             Verdict::Holds
         }
-        Expansion::AwaitsNode { .. } => {
-            Verdict::not_yet(format!("the kubelet has not grown the file system of pvc/{name} yet"))
+        Expansion::AwaitsNode { .. } => Verdict::not_yet(format!(
+            "the kubelet has not grown the file system of pvc/{name} yet"
+        )),
+        Expansion::InProgress(_) => {
+            Verdict::not_yet(format!("the driver has not expanded pvc/{name} yet"))
         }
-        Expansion::InProgress(_) => Verdict::not_yet(format!("the driver has not expanded pvc/{name} yet")),
-        Expansion::Failing(why) => Verdict::not_yet(format!("the expansion of pvc/{name} fails: {}", clause(why))),
-        Expansion::Infeasible(why) => Verdict::broken(format!("pvc/{name} cannot be expanded: {}", clause(why))),
+        Expansion::Failing(why) => Verdict::not_yet(format!(
+            "the expansion of pvc/{name} fails: {}",
+            clause(why)
+        )),
+        Expansion::Infeasible(why) => {
+            Verdict::broken(format!("pvc/{name} cannot be expanded: {}", clause(why)))
+        }
     }
 }
 
-pub(in crate::planner) fn has_grown(situation: &Situation<'_>, claim: &Claim, before: u64) -> Verdict {
+pub(in crate::planner) fn has_grown(
+    situation: &Situation<'_>,
+    claim: &Claim,
+    before: u64,
+) -> Verdict {
     let name = &claim.meta.name;
-    match situation.snapshot.usage.iter().find(|usage| usage.claim == claim.name()) {
-        _ if claim.expansion() != Expansion::Complete || !is_mounted(situation, claim) => Verdict::Holds,
+    match situation
+        .snapshot
+        .usage
+        .iter()
+        .find(|usage| usage.claim == claim.name())
+    {
+        _ if claim.expansion() != Expansion::Complete || !is_mounted(situation, claim) => {
+            Verdict::Holds
+        }
         Some(usage) if usage.capacity_bytes > before => Verdict::Holds,
-        Some(_) => Verdict::not_yet(format!("the kubelet still measures {} for pvc/{name}", bytes(before))),
+        Some(_) => Verdict::not_yet(format!(
+            "the kubelet still measures {} for pvc/{name}",
+            bytes(before)
+        )),
         None => Verdict::unknown(format!("the kubelet reports no size for pvc/{name}")),
     }
 }

@@ -5,10 +5,12 @@ use crate::phrase::{bytes, quantity};
 use crate::plan::{RelocatedClaim, Relocation};
 use crate::planner::Situation;
 
-/// How much of a smaller volume the data may fill. The file system needs some of it, and `status` warns from 85%.
+/// How much of a smaller volume the data may fill. The file system needs some of it, and `status`
+/// warns from 85%.
 const MAX_PERCENT: u64 = 75;
 
-/// The usage of a PVC, unless it is a directory on a larger disk, whose usage the kubelet reports instead.
+/// The usage of a PVC, unless it is a directory on a larger disk, whose usage the kubelet reports
+/// instead.
 pub(super) fn own_usage<'a>(situation: &Situation<'a>, claim: &Claim) -> Option<&'a VolumeUsage> {
     let usage = situation
         .snapshot
@@ -24,36 +26,80 @@ fn reported_bytes(situation: &Situation<'_>, relocated: &RelocatedClaim) -> Opti
 }
 
 /// The command that measures the data in the member's pod, if the kubelet does not.
-pub fn usage_probe(situation: &Situation<'_>, relocation: &Relocation, relocated: &RelocatedClaim) -> Option<Probe> {
-    relocated.new.as_ref().filter(|_| reported_bytes(situation, relocated).is_none())?;
-    let container = situation.workload.template.containers.iter().find(|one| one.name == relocation.container)?;
-    let paths = container.mounts.iter().filter(|(volume, path)| *volume == relocated.template && path.starts_with('/'));
-    let argv: Vec<String> =
-        ["du", "-skx"].map(str::to_owned).into_iter().chain(paths.map(|(_, path)| path.clone())).collect();
-    (argv.len() > 2).then(|| Probe { id: "usage", container: container.name.clone(), argv })
+pub fn usage_probe(
+    situation: &Situation<'_>,
+    relocation: &Relocation,
+    relocated: &RelocatedClaim,
+) -> Option<Probe> {
+    relocated
+        .new
+        .as_ref()
+        .filter(|_| reported_bytes(situation, relocated).is_none())?;
+    let container = situation
+        .workload
+        .template
+        .containers
+        .iter()
+        .find(|one| one.name == relocation.container)?;
+    let paths = container
+        .mounts
+        .iter()
+        .filter(|(volume, path)| *volume == relocated.template && path.starts_with('/'));
+    let argv: Vec<String> = ["du", "-skx"]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(paths.map(|(_, path)| path.clone()))
+        .collect();
+    (argv.len() > 2).then(|| Probe {
+        id: "usage",
+        container: container.name.clone(),
+        argv,
+    })
 }
 
 /// Sums the output of `du`. Files that vanish meanwhile and an unreadable `lost+found` are normal.
 fn measured_bytes(answer: &Answer) -> Option<u64> {
-    let Answer::Ended { stdout, stderr, .. } = answer else { return None };
-    let is_complete = stderr.lines().all(|line| line.contains("No such file") || line.contains("lost+found"));
-    let sizes = stdout.lines().map(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+    let Answer::Ended { stdout, stderr, .. } = answer else {
+        return None;
+    };
+    let is_complete = stderr
+        .lines()
+        .all(|line| line.contains("No such file") || line.contains("lost+found"));
+    let sizes = stdout
+        .lines()
+        .map(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     let sum = sizes.reduce(|one, other| one?.checked_add(other?))??;
     sum.checked_mul(1024).filter(|_| is_complete)
 }
 
 /// Refuses a new volume that is too small for the data. `answer` is that of [`usage_probe`].
-pub fn check_fit(situation: &Situation<'_>, relocated: &RelocatedClaim, answer: Option<&Answer>) -> Option<Objection> {
+pub fn check_fit(
+    situation: &Situation<'_>,
+    relocated: &RelocatedClaim,
+    answer: Option<&Answer>,
+) -> Option<Objection> {
     let (name, size) = (&relocated.claim.name, relocated.new.as_ref()?.bytes);
-    let percent = if size < relocated.bytes { MAX_PERCENT } else { 100 };
+    let percent = if size < relocated.bytes {
+        MAX_PERCENT
+    } else {
+        100
+    };
     let rule = format!("the data may fill {percent}% of {}", bytes(size));
-    let Some(used) = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?)) else {
+    let Some(used) = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?))
+    else {
         let measured = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
         return (percent < 100).then(|| Rule::Fit.unknown(measured).limit(rule));
     };
     let needed = (used / percent).saturating_mul(100);
     let unit = if needed > 1 << 30 { 1 << 30 } else { 1 << 20 };
-    let hint = format!("pass at least --size {}", quantity(needed.div_ceil(unit).saturating_mul(unit)));
-    (needed > size)
-        .then(|| Rule::Fit.permanent(format!("pvc/{name} has {} of data", bytes(used))).limit(&rule).hint(hint))
+    let hint = format!(
+        "pass at least --size {}",
+        quantity(needed.div_ceil(unit).saturating_mul(unit))
+    );
+    (needed > size).then(|| {
+        Rule::Fit
+            .permanent(format!("pvc/{name} has {} of data", bytes(used)))
+            .limit(&rule)
+            .hint(hint)
+    })
 }

@@ -1,7 +1,7 @@
 //! Plans larger volumes, another `volumeClaimTemplate`, and other CPU and memory.
 //!
-//! A change of the volumes is a rolling restart with two more actions: the expansion of the PVCs first, and the recreation of the
-//! StatefulSet last.
+//! A change of the volumes is a rolling restart with two more actions: the expansion of the PVCs
+//! first, and the recreation of the StatefulSet last.
 
 mod containers;
 mod expansion;
@@ -14,8 +14,8 @@ use super::{Action, Restart, Schedule, Situation};
 use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
 use crate::phrase::{list, quantity};
 use crate::plan::{
-    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect, Resized, RestartKind,
-    Reversal, RunId, Step, StorageChange, Timeout, Undo,
+    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect,
+    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub use expansion::{Quota, check_quotas};
@@ -26,20 +26,39 @@ pub use fit::{check_fit, usage_probe};
 const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
 
 fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
-    situation.workload.claim_templates.iter().find(|template| template.name == storage.volume.template)
+    situation
+        .workload
+        .claim_templates
+        .iter()
+        .find(|template| template.name == storage.volume.template)
 }
 
 /// The PVC of an ordinal, if the change applies to its StatefulSet.
-fn claim_of<'a>(situation: &Situation<'a>, storage: &StorageChange, member: &PodName) -> Option<&'a Claim> {
+fn claim_of<'a>(
+    situation: &Situation<'a>,
+    storage: &StorageChange,
+    member: &PodName,
+) -> Option<&'a Claim> {
     let set = Some(situation.set_of(member.as_str())).filter(|set| set.name() == storage.set)?;
-    let (_, name) = set.claims_of(member).into_iter().find(|(volume, _)| *volume == storage.volume.template)?;
-    situation.snapshot.claims.iter().find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+    let (_, name) = set
+        .claims_of(member)
+        .into_iter()
+        .find(|(volume, _)| *volume == storage.volume.template)?;
+    situation
+        .snapshot
+        .claims
+        .iter()
+        .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
 }
 
 fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
     let orphaned = situation.database.orphaned_claims.iter().filter_map(|one| {
-        claim_of(situation, storage, &situation.workload.pod_name(one.ordinal))
-            .filter(|claim| claim.name() == one.claim.name)
+        claim_of(
+            situation,
+            storage,
+            &situation.workload.pod_name(one.ordinal),
+        )
+        .filter(|claim| claim.name() == one.claim.name)
     });
     orphaned.collect()
 }
@@ -47,19 +66,35 @@ fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Ve
 /// The members of the StatefulSet: ready replicas first, from the highest ordinal.
 fn members(situation: &Situation<'_>) -> Vec<PodName> {
     let set = situation.workload;
-    let mut members: Vec<PodName> = set.ordinals().rev().map(|ordinal| set.pod_name(ordinal)).collect();
+    let mut members: Vec<PodName> = set
+        .ordinals()
+        .rev()
+        .map(|ordinal| set.pod_name(ordinal))
+        .collect();
     members.sort_by_key(|member| {
-        (situation.is_primary(member), !situation.pod(member).is_some_and(crate::model::Pod::is_ready))
+        (
+            situation.is_primary(member),
+            !situation
+                .pod(member)
+                .is_some_and(crate::model::Pod::is_ready),
+        )
     });
     members
 }
 
 fn is_changed(storage: &StorageChange, claim: &Claim) -> bool {
-    storage.volume.is_met(claim.requested_bytes.min(claim.capacity_bytes), claim.class.as_ref())
+    storage.volume.is_met(
+        claim.requested_bytes.min(claim.capacity_bytes),
+        claim.class.as_ref(),
+    )
 }
 
 /// Whether the volume of a member still has its old class or size.
-pub(super) fn needs_copy(situation: &Situation<'_>, storage: &StorageChange, member: &PodName) -> bool {
+pub(super) fn needs_copy(
+    situation: &Situation<'_>,
+    storage: &StorageChange,
+    member: &PodName,
+) -> bool {
     claim_of(situation, storage, member).is_some_and(|claim| !is_changed(storage, claim))
 }
 
@@ -72,20 +107,31 @@ pub(super) fn outline(
 ) -> Result<Schedule, Vec<Objection>> {
     let is_expansion = restart.rolling.kind == RestartKind::Expansion;
     let recreates = !storage.keeps_template
-        && template(situation, storage).is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
+        && template(situation, storage)
+            .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
     let mut objections = check_required_reads(situation);
     objections.extend(check_not_deleting(situation));
-    objections.extend(check_operator(situation, "the volumes", |owner| owner.volumes.clone()));
+    objections.extend(check_operator(situation, "the volumes", |owner| {
+        owner.volumes.clone()
+    }));
     if is_expansion {
         objections.extend(expansion::objections(situation, storage));
     }
     if recreates {
-        objections.extend(recreation_objections(situation).into_iter().map(|mut objection| {
-            let alternative = is_expansion.then(|| "--only-pvcs expands the volumes without the template".to_owned());
-            objection.hint =
-                objection.hint.into_iter().chain(alternative).reduce(|one, other| format!("{one}; {other}"));
-            objection
-        }));
+        objections.extend(
+            recreation_objections(situation)
+                .into_iter()
+                .map(|mut objection| {
+                    let alternative = is_expansion
+                        .then(|| "--only-pvcs expands the volumes without the template".to_owned());
+                    objection.hint = objection
+                        .hint
+                        .into_iter()
+                        .chain(alternative)
+                        .reduce(|one, other| format!("{one}; {other}"));
+                    objection
+                }),
+        );
     }
     let mut accepted = restart.overrides.accept(objections)?;
     let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
@@ -96,45 +142,74 @@ pub(super) fn outline(
         accepted.extend(schedule.accepted);
         schedule.actions
     };
-    let remounted = members(situation).into_iter().find(|member| needs_remount(situation, storage, member));
+    let remounted = members(situation)
+        .into_iter()
+        .find(|member| needs_remount(situation, storage, member));
     if let Some(member) = remounted.filter(|_| is_expansion && actions.is_empty()) {
         let measured = format!("the file system of {member} has not grown after its restart");
-        return Err(vec![Rule::Resize.transient(measured).limit("all volumes must have the new size")]);
+        return Err(vec![
+            Rule::Resize
+                .transient(measured)
+                .limit("all volumes must have the new size"),
+        ]);
     }
-    Ok(Schedule { actions: actions.into_iter().chain(recreates.then_some(Action::Recreate)).collect(), accepted })
+    Ok(Schedule {
+        actions: actions
+            .into_iter()
+            .chain(recreates.then_some(Action::Recreate))
+            .collect(),
+        accepted,
+    })
 }
 
-/// Refuses a StatefulSet that an operator would change back. `field` returns the place of the `setting` in its resource.
+/// Refuses a StatefulSet that an operator would change back. `field` returns the place of the
+/// `setting` in its resource.
 fn check_operator(
     situation: &Situation<'_>,
     setting: &str,
     field: fn(&crate::analyze::facts::Owner) -> Option<String>,
 ) -> Option<Objection> {
-    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
+    let owner = situation
+        .database
+        .head
+        .owner
+        .as_ref()
+        .filter(|owner| owner.reverts && !owner.is_gitops)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
         .limit(format!("the operator sets {setting}"));
-    Some(
-        objection.hint(format!(
-            "change {}",
-            field(owner).unwrap_or_else(|| format!("{setting} in the operator's resource"))
-        )),
-    )
+    Some(objection.hint(format!(
+        "change {}",
+        field(owner).unwrap_or_else(|| format!("{setting} in the operator's resource"))
+    )))
 }
 
 /// Refuses if Argo CD or Flux would revert the StatefulSet, with this `risk`.
 fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
-    let owner = situation.database.head.owner.as_ref().filter(|owner| owner.reverts && owner.is_gitops)?;
+    let owner = situation
+        .database
+        .head
+        .owner
+        .as_ref()
+        .filter(|owner| owner.reverts && owner.is_gitops)?;
     let hint = format!(
         "suspend its synchronization until {} has the new values",
         owner.instead.as_deref().unwrap_or("its source")
     );
-    Some(Rule::Gitops.permanent(format!("managed by {} ({})", owner.title, owner.by)).limit(risk).hint(hint))
+    Some(
+        Rule::Gitops
+            .permanent(format!("managed by {} ({})", owner.title, owner.by))
+            .limit(risk)
+            .hint(hint),
+    )
 }
 
 /// Refuses while pods differ from their template, or that is not known yet.
 fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
-    let (measured, rule) = ("the controller has not observed the latest change", "the revision must be known");
+    let (measured, rule) = (
+        "the controller has not observed the latest change",
+        "the revision must be known",
+    );
     let unobserved = Rule::NotObserved.transient(measured).limit(rule);
     check_rollout(situation).or((!situation.workload.is_observed()).then_some(unobserved))
 }
@@ -143,21 +218,32 @@ fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let finalizers = &situation.workload.meta.finalizers;
     let finalizer = (!finalizers.is_empty()).then(|| {
         Rule::Owner
-            .permanent(format!("the StatefulSet has the finalizer {}", list(finalizers)))
+            .permanent(format!(
+                "the StatefulSet has the finalizer {}",
+                list(finalizers)
+            ))
             .limit("its controller may clean up when the StatefulSet is deleted")
     });
-    let gitops = check_gitops(situation, "with the old template it may replace the StatefulSet together with its pods");
+    let gitops = check_gitops(
+        situation,
+        "with the old template it may replace the StatefulSet together with its pods",
+    );
     let deletes = (situation.workload.when_scaled == ClaimPolicy::Delete).then(|| {
-        let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none set, deletes volumes";
+        let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none \
+                    set, deletes volumes";
         Rule::Gitops
             .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)".to_owned())
             .limit(risk)
             .hint("suspend all tools that apply its manifest")
     });
-    [check_revision(situation), gitops, deletes, finalizer].into_iter().flatten().collect()
+    [check_revision(situation), gitops, deletes, finalizer]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-/// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors match its pods.
+/// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors
+/// match its pods.
 ///
 /// # Errors
 /// If there are any.
@@ -169,13 +255,20 @@ pub fn plan_recreation(
 ) -> Result<Plan, Objection> {
     if !competitors.is_empty() {
         let measured = format!("the selector of {} matches the pods too", list(competitors));
-        let objection =
-            Rule::Owner.permanent(measured).limit("no other controller may adopt the orphaned pods or their revision");
+        let objection = Rule::Owner
+            .permanent(measured)
+            .limit("no other controller may adopt the orphaned pods or their revision");
         return Err(objection.hint("--only-pvcs changes the volumes without the template"));
     }
-    let effect = |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
-    let step =
-        |stage, undo| Step::idempotent(effect(stage), undo, restart.rolling.step_timeout.unwrap_or(CONTROLLER_TIMEOUT));
+    let effect =
+        |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
+    let step = |stage, undo| {
+        Step::idempotent(
+            effect(stage),
+            undo,
+            restart.rolling.step_timeout.unwrap_or(CONTROLLER_TIMEOUT),
+        )
+    };
     let by = Box::new(Reversal {
         effect: effect(RecreateStage::Restore),
         applied_when: AppliedWhen::Idempotent,
@@ -185,7 +278,12 @@ pub fn plan_recreation(
         .then(|| step(RecreateStage::RetainClaims, Undo::Reverse(by.clone())));
     let why = "`resize` or `migrate` changes the volumes and the template again".to_owned();
     let replace = step(RecreateStage::Replace, Undo::PointOfNoReturn { by, why });
-    let restore = step(RecreateStage::Restore, Undo::NotNeeded { why: "the settings were temporary".to_owned() });
+    let restore = step(
+        RecreateStage::Restore,
+        Undo::NotNeeded {
+            why: "the settings were temporary".to_owned(),
+        },
+    );
     Ok(Plan {
         summary: "for about a second, a pod that fails is not replaced".to_owned(),
         // The first check of the undo refuses if the StatefulSet is deleted.
@@ -198,52 +296,87 @@ pub fn plan_recreation(
 }
 
 /// What the user must know or do after a change of the volumes.
-pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &StorageChange) -> Vec<String> {
+pub fn storage_notes(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    storage: &StorageChange,
+) -> Vec<String> {
     let (set, volume) = (situation.workload, &storage.volume);
     let is_skipped = |claim: &&Claim| {
         !is_changed(storage, claim)
-            && (kind == RestartKind::Migration || expansion::check_claim(situation, storage, claim).is_some())
+            && (kind == RestartKind::Migration
+                || expansion::check_claim(situation, storage, claim).is_some())
     };
-    let skipped = orphaned_claims(situation, storage).into_iter().filter(is_skipped);
-    let mut notes: Vec<String> =
-        skipped.map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name)).collect();
+    let skipped = orphaned_claims(situation, storage)
+        .into_iter()
+        .filter(is_skipped);
+    let mut notes: Vec<String> = skipped
+        .map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name))
+        .collect();
     if kind == RestartKind::Migration {
         let finish = situation.cleanup_command();
         notes.push(format!("old volumes are kept until `{finish}`"));
-        notes.extend(
-            volume
-                .class
-                .iter()
-                .map(|class| format!("if the volumes of {class} are local, they pin the members to nodes")),
-        );
+        notes.extend(volume.class.iter().map(|class| {
+            format!("if the volumes of {class} are local, they pin the members to nodes")
+        }));
     }
     let values = |prefix: &String| {
-        let size = volume.bytes.map(|bytes| format!("{prefix}.size={}", quantity(bytes)));
+        let size = volume
+            .bytes
+            .map(|bytes| format!("{prefix}.size={}", quantity(bytes)));
         list(
             &size
                 .into_iter()
-                .chain(volume.class.iter().map(|class| format!("{prefix}.storageClass={class}")))
+                .chain(
+                    volume
+                        .class
+                        .iter()
+                        .map(|class| format!("{prefix}.storageClass={class}")),
+                )
                 .collect::<Vec<_>>(),
         )
     };
-    let field = match set.plain_claims.iter().find(|(name, _)| *name == volume.template) {
+    let field = match set
+        .plain_claims
+        .iter()
+        .find(|(name, _)| *name == volume.template)
+    {
         Some((_, claim)) => format!("{volume} for pvc/{claim}"),
         None => format!("{volume} for volumeClaimTemplate {}", volume.template),
     };
-    notes.push(match situation.database.head.owner.as_ref().filter(|owner| owner.is_gitops) {
-        _ if storage.keeps_template => "the template is not changed: a new member gets a volume as before".to_owned(),
-        Some(owner) if owner.reverts => {
-            format!("{}: set {field} in {}", owner.title, owner.instead.as_deref().unwrap_or("its source"))
-        }
-        Some(owner) => {
-            let usual = owner
-                .volumes
-                .as_ref()
-                .filter(|_| set.claim_templates.len() == 1)
-                .map(|prefix| format!(" (usually {})", values(prefix)));
-            format!("Helm: set {volume} in the values{}; an upgrade with the old ones fails", usual.unwrap_or_default())
-        }
-        None => format!("if there is a manifest, set {field} there: applying the old one fails"),
-    });
+    notes.push(
+        match situation
+            .database
+            .head
+            .owner
+            .as_ref()
+            .filter(|owner| owner.is_gitops)
+        {
+            _ if storage.keeps_template => {
+                "the template is not changed: a new member gets a volume as before".to_owned()
+            }
+            Some(owner) if owner.reverts => {
+                format!(
+                    "{}: set {field} in {}",
+                    owner.title,
+                    owner.instead.as_deref().unwrap_or("its source")
+                )
+            }
+            Some(owner) => {
+                let usual = owner
+                    .volumes
+                    .as_ref()
+                    .filter(|_| set.claim_templates.len() == 1)
+                    .map(|prefix| format!(" (usually {})", values(prefix)));
+                format!(
+                    "Helm: set {volume} in the values{}; an upgrade with the old ones fails",
+                    usual.unwrap_or_default()
+                )
+            }
+            None => {
+                format!("if there is a manifest, set {field} there: applying the old one fails")
+            }
+        },
+    );
     notes
 }

@@ -7,8 +7,8 @@ use crate::analyze::facts::{PodState, Row};
 use crate::engine::Maintenance;
 use crate::model::{Known, PodManagement, PodName, Role, Verdict};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PlannedState, PodIs, RolesHave,
-    RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PlannedState,
+    PodIs, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::promote::member_server;
 use crate::planner::{Situation, checks, pooler};
@@ -21,12 +21,15 @@ const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// The engine's step that takes a member out of service.
 fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
-    row.role.value().filter(|role| **role != Role::Detached && row.state == PodState::Ready)?;
+    row.role
+        .value()
+        .filter(|role| **role != Role::Detached && row.state == PodState::Ready)?;
     let server = member_server(situation, &row.pod).ok()?;
     situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
 }
 
-/// The engine's steps around the restart. A member that is not ready needs none: the cluster works without it already.
+/// The engine's steps around the restart. A member that is not ready needs none: the cluster works
+/// without it already.
 pub(in crate::planner) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
     if row.state != PodState::Ready {
         return Maintenance::default();
@@ -43,10 +46,30 @@ pub(super) fn plan(
     (member, as_primary): (&PodName, bool),
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
-    let row = situation.database.rows.iter().find(|row| row.pod == *member)?;
+    let row = situation
+        .database
+        .rows
+        .iter()
+        .find(|row| row.pod == *member)?;
     let is_awaited = !needs_other_repairs(situation, restart, row);
-    let replacement = Replacement { as_primary, is_awaited, safe_to: |pod, state| SafeTo::Restart { pod, state } };
-    replace(situation, row, &replacement, situation.plan(id, now, Goal::Restart { pod: member.clone() }, Vec::new()))
+    let replacement = Replacement {
+        as_primary,
+        is_awaited,
+        safe_to: |pod, state| SafeTo::Restart { pod, state },
+    };
+    replace(
+        situation,
+        row,
+        &replacement,
+        situation.plan(
+            id,
+            now,
+            Goal::Restart {
+                pod: member.clone(),
+            },
+            Vec::new(),
+        ),
+    )
 }
 
 /// How the pod of a member is replaced.
@@ -63,14 +86,26 @@ pub(in crate::planner) struct Replacement {
 pub(in crate::planner) fn replace(
     situation: &Situation<'_>,
     row: &Row,
-    &Replacement { as_primary, is_awaited, safe_to }: &Replacement,
+    &Replacement {
+        as_primary,
+        is_awaited,
+        safe_to,
+    }: &Replacement,
     plan: Plan,
 ) -> Option<Plan> {
     let member = &row.pod;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
     // Nothing would revert the engine's settings for a member that stays down.
-    let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } =
-        if is_awaited { maintenance(situation, row) } else { Maintenance::default() };
+    let Maintenance {
+        objections: _,
+        before: mut steps,
+        rejoined_when,
+        mut after,
+    } = if is_awaited {
+        maintenance(situation, row)
+    } else {
+        Maintenance::default()
+    };
     for step in &mut steps {
         // The member may never return, and the undo must not block its repair.
         if let Undo::Reverse(reversal) = &mut step.undo {
@@ -79,45 +114,91 @@ pub(in crate::planner) fn replace(
     }
     steps.extend(drain(situation, row).filter(|_| !as_primary));
     let requires = |state| {
-        let state = if as_primary { PlannedState::Primary } else { state };
+        let state = if as_primary {
+            PlannedState::Primary
+        } else {
+            state
+        };
         let safe = Check::Safe(safe_to(pod.clone(), state));
-        [Check::Set(SetHas::Replicas(situation.workload.replicas)), safe]
+        [
+            Check::Set(SetHas::Replicas(situation.workload.replicas)),
+            safe,
+        ]
     };
     if let Some(first) = steps.first_mut() {
         first.requires.extend(requires(PlannedState::Replica));
     }
     let mut delete = delete_pod(situation, row, &pod);
-    delete.requires.extend(requires(if steps.is_empty() { PlannedState::Replica } else { PlannedState::Drained }));
+    delete.requires.extend(requires(if steps.is_empty() {
+        PlannedState::Replica
+    } else {
+        PlannedState::Drained
+    }));
     steps.push(delete);
-    let is_back = [Check::Pod(pod.clone(), PodIs::Replaced), Check::Member(member.clone(), MemberIs::Rejoined)];
+    let is_back = [
+        Check::Pod(pod.clone(), PodIs::Replaced),
+        Check::Member(member.clone(), MemberIs::Rejoined),
+    ];
     let (description, mut ensures) = if !is_awaited {
-        (format!("wait for pod/{member} to be deleted"), vec![Check::Pod(pod, PodIs::Deleted)])
+        (
+            format!("wait for pod/{member} to be deleted"),
+            vec![Check::Pod(pod, PodIs::Deleted)],
+        )
     } else if let Some(last) = after.last_mut() {
         // The pod may become ready only after the engine's steps.
         last.ensures.extend(is_back);
-        (format!("wait for {member} to rejoin"), vec![Check::Pod(pod, PodIs::Deleted)])
+        (
+            format!("wait for {member} to rejoin"),
+            vec![Check::Pod(pod, PodIs::Deleted)],
+        )
     } else {
-        (format!("wait for {member} to be ready and in sync"), is_back.to_vec())
+        (
+            format!("wait for {member} to be ready and in sync"),
+            is_back.to_vec(),
+        )
     };
     ensures.extend(rejoined_when);
     let as_primary = as_primary && is_awaited;
     // Clients cannot follow if something else has promoted another member meanwhile.
     ensures.extend(
-        (as_primary && situation.topology.has_manual_roles() && row.role == Known::Value(Role::Primary))
-            .then(|| Check::Roles(RolesHave::Primary(member.clone()))),
+        (as_primary
+            && situation.topology.has_manual_roles()
+            && row.role == Known::Value(Role::Primary))
+        .then(|| Check::Roles(RolesHave::Primary(member.clone()))),
     );
     // They try again only at intervals.
+    let replicas = situation
+        .database
+        .rows
+        .iter()
+        .filter(|other| as_primary && other.role == Known::Value(Role::Replica));
     let replicas =
-        situation.database.rows.iter().filter(|other| as_primary && other.role == Known::Value(Role::Replica));
-    let replicas = replicas.filter(|other| checks::has_rejoined(situation, &other.pod) == Verdict::Holds);
+        replicas.filter(|other| checks::has_rejoined(situation, &other.pod) == Verdict::Holds);
     ensures.extend(replicas.map(|other| Check::Member(other.pod.clone(), MemberIs::Rejoined)));
-    let undo = Undo::NotNeeded { why: "it changes nothing".to_owned() };
+    let undo = Undo::NotNeeded {
+        why: "it changes nothing".to_owned(),
+    };
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
-    steps.push(Step { ensures, ..Step::idempotent(Effect::Wait { description }, undo, timeout) });
+    steps.push(Step {
+        ensures,
+        ..Step::idempotent(Effect::Wait { description }, undo, timeout)
+    });
     steps.extend(after);
-    steps.extend(situation.manager_cleanup(true).into_iter().filter(|_| is_awaited));
-    let plan = plan.with_phases([Phase { on_failure: OnFailure::Close, ..Phase::of(steps) }]);
-    Some(if as_primary { pooler::around_restart(situation, member, plan) } else { plan })
+    steps.extend(
+        situation
+            .manager_cleanup(true)
+            .into_iter()
+            .filter(|_| is_awaited),
+    );
+    let plan = plan.with_phases([Phase {
+        on_failure: OnFailure::Close,
+        ..Phase::of(steps)
+    }]);
+    Some(if as_primary {
+        pooler::around_restart(situation, member, plan)
+    } else {
+        plan
+    })
 }
 
 /// A PDB protects only ready pods, but refuses to evict the others too while it is violated.
@@ -125,21 +206,40 @@ fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
     let effect = if row.state == PodState::Ready {
         Effect::Evict { pod: pod.clone() }
     } else {
-        Effect::DeletePod { pod: pod.clone(), grace_seconds: situation.workload.grace_seconds().max(1) }
+        Effect::DeletePod {
+            pod: pod.clone(),
+            grace_seconds: situation.workload.grace_seconds().max(1),
+        }
     };
-    let undo = Undo::NotNeeded { why: "the StatefulSet recreates the pod with the same PVCs".to_owned() };
+    let undo = Undo::NotNeeded {
+        why: "the StatefulSet recreates the pod with the same PVCs".to_owned(),
+    };
     let applied_when = AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Terminating));
-    Step { when: When::UnlessApplied, applied_when, ..Step::idempotent(effect, undo, SAFE_TIMEOUT) }
+    Step {
+        when: When::UnlessApplied,
+        applied_when,
+        ..Step::idempotent(effect, undo, SAFE_TIMEOUT)
+    }
 }
 
-/// Whether another pod that does not run is replaced next. A member may be unable to become ready without that one.
+/// Whether another pod that does not run is replaced next. A member may be unable to become ready
+/// without that one.
 fn needs_other_repairs(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
     let is_parallel = situation.workload.pod_management == PodManagement::Parallel;
     let is_down = |row: &Row| row.state != PodState::Ready && !is_running(situation, row);
-    is_parallel && is_down(row) && restart.pending(situation).iter().any(|other| other.pod != row.pod && is_down(other))
+    is_parallel
+        && is_down(row)
+        && restart
+            .pending(situation)
+            .iter()
+            .any(|other| other.pod != row.pod && is_down(other))
 }
 
 /// Whether the container of a member's server may be running.
 pub(super) fn is_running(situation: &Situation<'_>, row: &Row) -> bool {
-    situation.pod(&row.pod).is_some_and(|pod| situation.container(pod).is_none_or(|container| pod.runs(&container)))
+    situation.pod(&row.pod).is_some_and(|pod| {
+        situation
+            .container(pod)
+            .is_none_or(|container| pod.runs(&container))
+    })
 }

@@ -1,6 +1,7 @@
 //! Plans a rolling restart: replicas first, one at a time, then a switchover, then the old primary.
 //!
-//! Each action is a run of its own. The next one is chosen from the state after it, because roles may change meanwhile.
+//! Each action is a run of its own. The next one is chosen from the state after it, because roles
+//! may change meanwhile.
 
 pub(super) mod member;
 mod rollout;
@@ -16,7 +17,8 @@ use super::stop::{Disruption, may_stop};
 use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
-    Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule, SyncState,
+    Accepted, Known, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role,
+    Rule, SyncState,
 };
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 pub(super) use rollout::hold_step;
@@ -67,11 +69,18 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether the confirmation of `shown` covers this action. The best candidate of a switchover may have changed.
+    /// Whether the confirmation of `shown` covers this action. The best candidate of a switchover
+    /// may have changed.
     pub fn is_covered_by(&self, shown: &Self) -> bool {
         match (self, shown) {
             (Self::Switchover { from, .. }, Self::Switchover { from: shown, .. }) => from == shown,
-            (Self::Restart { pod, as_primary: false }, Self::Restart { pod: shown, .. }) => pod == shown,
+            (
+                Self::Restart {
+                    pod,
+                    as_primary: false,
+                },
+                Self::Restart { pod: shown, .. },
+            ) => pod == shown,
             _ => self == shown,
         }
     }
@@ -81,12 +90,23 @@ impl std::fmt::Display for Action {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Hold => write!(f, "set the update strategy to OnDelete"),
-            Self::Restart { pod, as_primary: false } => write!(f, "restart {pod}"),
-            Self::Restart { pod, as_primary: true } => write!(f, "restart {pod}, the primary: NO WRITES meanwhile"),
+            Self::Restart {
+                pod,
+                as_primary: false,
+            } => write!(f, "restart {pod}"),
+            Self::Restart {
+                pod,
+                as_primary: true,
+            } => write!(f, "restart {pod}, the primary: NO WRITES meanwhile"),
             Self::Switchover { from, to: Some(to) } => {
-                write!(f, "switch over from {from} to {to}, or the best candidate by then")
+                write!(
+                    f,
+                    "switch over from {from} to {to}, or the best candidate by then"
+                )
             }
-            Self::Switchover { from, to: None } => write!(f, "switch over from {from} to the best candidate"),
+            Self::Switchover { from, to: None } => {
+                write!(f, "switch over from {from} to the best candidate")
+            }
             Self::Expand => write!(f, "expand the PVCs"),
             Self::Recreate => write!(f, "recreate the StatefulSet"),
             Self::Release => write!(f, "restore the update strategy"),
@@ -99,27 +119,50 @@ impl Restart {
     pub fn switchover(&self, from: &PodName) -> Promote {
         let (overrides, step_timeout) = (self.overrides.clone(), self.rolling.step_timeout);
         let replaces_pod = self.rolling.kind != RestartKind::Migration;
-        Promote { expected: Some(from.clone()), overrides, step_timeout, replaces_pod, ..Promote::default() }
+        Promote {
+            expected: Some(from.clone()),
+            overrides,
+            step_timeout,
+            replaces_pod,
+            ..Promote::default()
+        }
     }
 
     /// Whether a member still has the pod that is to be replaced.
     fn is_pending(&self, situation: &Situation<'_>, member: &PodName) -> bool {
-        let pod = situation.pod(member).filter(|pod| pod.meta.deleting.is_none());
-        let is_planned = pod.is_some_and(|pod| self.rolling.pods.iter().any(|planned| planned.uid == pod.meta.uid));
+        let pod = situation
+            .pod(member)
+            .filter(|pod| pod.meta.deleting.is_none());
+        let is_planned = pod.is_some_and(|pod| {
+            self.rolling
+                .pods
+                .iter()
+                .any(|planned| planned.uid == pod.meta.uid)
+        });
         match (&self.rolling.storage, self.rolling.kind) {
-            (Some(storage), RestartKind::Migration) => resize::needs_copy(situation, storage, member),
+            (Some(storage), RestartKind::Migration) => {
+                resize::needs_copy(situation, storage, member)
+            }
             (Some(storage), _) => is_planned && resize::needs_remount(situation, storage, member),
             (None, _) => is_planned,
         }
     }
 
-    /// The members that are still to be restarted: those that do not work, then the others from the highest ordinal, leaders last.
+    /// The members that are still to be restarted: those that do not work, then the others from the
+    /// highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
-        let rows = situation.database.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
-        let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| safety::works(situation, row));
-        // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
+        let rows = situation
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.wanted && self.is_pending(situation, &row.pod));
+        let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) =
+            rows.partition(|row| safety::works(situation, row));
+        // A member that runs may still vote. With OrderedReady there is no choice: a pod is
+        // recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
-            let is_parallel = situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel;
+            let is_parallel =
+                situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel;
             (
                 is_parallel && member::is_running(situation, row),
                 is_parallel && row.role.value().is_some_and(|role| *role != Role::Detached),
@@ -127,35 +170,65 @@ impl Restart {
         });
         ready.reverse();
         ready.sort_by_key(|row| {
-            let is_leader = situation.topology.member(&row.pod).is_some_and(|member| member.is_leader);
+            let is_leader = situation
+                .topology
+                .member(&row.pod)
+                .is_some_and(|member| member.is_leader);
             (is_primary(situation, row), is_leader)
         });
         [unready, ready].concat()
     }
 }
 
-/// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` has the revision that a StatefulSet returns to.
+/// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` has the
+/// revision that a StatefulSet returns to.
 pub fn select_pods(
     situation: &Situation<'_>,
     kind: RestartKind,
     member: Option<&PodName>,
     revert: Option<(Revert, String)>,
 ) -> RollingRestart {
-    let current = situation.statefulsets().map(|set| (set.name(), set.status.update_revision.clone()));
+    let current = situation
+        .statefulsets()
+        .map(|set| (set.name(), set.status.update_revision.clone()));
     let mut revisions: BTreeMap<_, _> = current.collect();
     let revert = revert.map(|(revert, to)| {
-        let from = revisions.insert(revert.set.clone(), to.clone()).filter(|from| *from != to);
+        let from = revisions
+            .insert(revert.set.clone(), to.clone())
+            .filter(|from| *from != to);
         let is_in_use = |name: &String| {
-            from.as_ref() == Some(name) || situation.database.rows.iter().any(|row| row.revision.as_ref() == Some(name))
+            from.as_ref() == Some(name)
+                || situation
+                    .database
+                    .rows
+                    .iter()
+                    .any(|row| row.revision.as_ref() == Some(name))
         };
-        let passed = revert.passed.iter().filter(|name| !is_in_use(name)).cloned().collect();
-        Revert { passed, from, ..revert }
+        let passed = revert
+            .passed
+            .iter()
+            .filter(|name| !is_in_use(name))
+            .cloned()
+            .collect();
+        Revert {
+            passed,
+            from,
+            ..revert
+        }
     });
     let is_selected = |row: &&Row| {
-        let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
-        row.wanted && member.is_none_or(|member| *member == row.pod) && (is_outdated || !kind.is_rollout())
+        let is_outdated =
+            row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
+        row.wanted
+            && member.is_none_or(|member| *member == row.pod)
+            && (is_outdated || !kind.is_rollout())
     };
-    let pods = situation.database.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
+    let pods = situation
+        .database
+        .rows
+        .iter()
+        .filter(is_selected)
+        .filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
     let rolling = RollingRestart {
         kind,
@@ -167,10 +240,19 @@ pub fn select_pods(
         storage: None,
         step_timeout: None,
     };
-    let mut restart = Restart { rolling, overrides: Overrides::default() };
+    let mut restart = Restart {
+        rolling,
+        overrides: Overrides::default(),
+    };
     if kind == RestartKind::Canary {
-        let first = restart.pending(situation).first().map(|row| row.pod.clone());
-        restart.rolling.pods.retain(|pod| first.as_ref().is_some_and(|first| first.0 == pod.name));
+        let first = restart
+            .pending(situation)
+            .first()
+            .map(|row| row.pod.clone());
+        restart
+            .rolling
+            .pods
+            .retain(|pod| first.as_ref().is_some_and(|first| first.0 == pod.name));
     }
     restart.rolling
 }
@@ -181,7 +263,12 @@ pub fn select_pods(
 /// If the first one is not safe now, or a later one is known to be refused.
 pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule, Refusal> {
     let set = situation.workload;
-    let operation = format!("{} in {}, {}", set.database_display(), set.meta.namespace, restart.rolling.kind.noun());
+    let operation = format!(
+        "{} in {}, {}",
+        set.database_display(),
+        set.meta.namespace,
+        restart.rolling.kind.noun()
+    );
     let actions = match &restart.rolling.storage {
         Some(storage) => resize::outline(situation, restart, storage, || {
             if restart.pending(situation).is_empty() {
@@ -192,7 +279,10 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         }),
         None => pod_actions(situation, restart),
     };
-    actions.map_err(|objections| Refusal { operation, objections })
+    actions.map_err(|objections| Refusal {
+        operation,
+        objections,
+    })
 }
 
 /// The actions that replace the pending pods.
@@ -204,11 +294,23 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
     // The hold is urgent, and a pod that does not run is the reason for the rollout.
-    let is_repair = pending.first().is_some_and(|row| safety::is_repair(situation, restart, row));
+    let is_repair = pending
+        .first()
+        .is_some_and(|row| safety::is_repair(situation, restart, row));
     let needs_health = !is_repair
-        && (!pending.is_empty() || matches!(restart.rolling.kind, RestartKind::Database | RestartKind::Rollout));
-    let applies = |objection: &Objection| rollout::unheld(situation, restart).is_empty() || objection.is_lasting();
-    objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
+        && (!pending.is_empty()
+            || matches!(
+                restart.rolling.kind,
+                RestartKind::Database | RestartKind::Rollout
+            ));
+    let applies = |objection: &Objection| {
+        rollout::unheld(situation, restart).is_empty() || objection.is_lasting()
+    };
+    objections.extend(
+        unhealthy
+            .into_iter()
+            .filter(|objection| needs_health && applies(objection)),
+    );
     objections.extend(rollout::check_canary(situation, restart));
     objections.extend(safety::check_new_template(restart).filter(|_| !pending.is_empty()));
     for row in pending {
@@ -216,30 +318,56 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             Some(Err(mut refused)) => {
                 // The restart of a single member may be the repair, so waiting may not help.
                 let is_lasting = restart.rolling.kind == RestartKind::Member
-                    || refused.iter().any(|one| one.kind != ObjectionKind::Transient || one.can_be_overridden());
+                    || refused
+                        .iter()
+                        .any(|one| one.kind != ObjectionKind::Transient || one.can_be_overridden());
                 if !is_lasting || !restart.overrides.allows(Rule::Primary) {
                     let can_stay = is_lasting && situation.topology.primaries().count() <= 1;
-                    objections.extend(refused.into_iter().chain(can_stay.then(|| no_switchover(row))));
+                    objections.extend(
+                        refused
+                            .into_iter()
+                            .chain(can_stay.then(|| no_switchover(row))),
+                    );
                     continue;
                 }
-                // The primary restarts in place, so it must keep the role that an earlier switchover has given it.
-                refused.retain(|one| one.rule == Rule::RoleUndeclared && safety::has_moved(situation, row));
+                // The primary restarts in place, so it must keep the role that an earlier
+                // switchover has given it.
+                refused.retain(|one| {
+                    one.rule == Rule::RoleUndeclared && safety::has_moved(situation, row)
+                });
                 objections.extend(refused.into_iter().map(|one| one.under(Rule::RoleReset)));
                 false
             }
             Some(Ok(to)) => {
-                // The old primary takes the place of its successor, and is then as safe to stop as that one is now.
-                let successor = situation.database.rows.iter().filter(|row| Some(&row.pod) == to.as_ref());
-                foreseen.extend(successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)));
-                actions.push(Action::Switchover { from: row.pod.clone(), to });
+                // The old primary takes the place of its successor, and is then as safe to stop as
+                // that one is now.
+                let successor = situation
+                    .database
+                    .rows
+                    .iter()
+                    .filter(|row| Some(&row.pod) == to.as_ref());
+                foreseen.extend(
+                    successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)),
+                );
+                actions.push(Action::Switchover {
+                    from: row.pod.clone(),
+                    to,
+                });
                 true
             }
             None => false,
         };
-        let is_next = actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
+        let is_next =
+            actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
         let mut found = safety::check_member(situation, row, has_switchover);
-        found.extend(safety::check_start_script(situation, restart, row, has_switchover));
-        // Until the earlier members are back, other reasons say nothing about the time of this restart.
+        found.extend(safety::check_start_script(
+            situation,
+            restart,
+            row,
+            has_switchover,
+        ));
+        // Until the earlier members are back, other reasons say nothing about the time of this
+        // restart.
         let is_certain = |one: &Objection| {
             one.is_lasting() || !has_switchover && (is_next || is_healthy && !is_repair)
             // A switchover may replace the pod without an eviction.
@@ -250,28 +378,46 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             foreseen.extend(after_repairs());
         }
         let as_primary = is_primary(situation, row) && !has_switchover;
-        actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
+        actions.push(Action::Restart {
+            pod: row.pod.clone(),
+            as_primary,
+        });
     }
-    actions.extend((!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release));
+    actions.extend(
+        (!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release),
+    );
     objections.dedup();
-    objections.retain(|one| !actions.is_empty() || !matches!(one.rule, Rule::Owner | Rule::Operator));
-    objections.extend(foreseen.into_iter().filter(|one| restart.overrides.allows(one.rule)));
-    Ok(Schedule { accepted: restart.overrides.accept(objections)?, actions })
+    objections
+        .retain(|one| !actions.is_empty() || !matches!(one.rule, Rule::Owner | Rule::Operator));
+    objections.extend(
+        foreseen
+            .into_iter()
+            .filter(|one| restart.overrides.allows(one.rule)),
+    );
+    Ok(Schedule {
+        accepted: restart.overrides.accept(objections)?,
+        actions,
+    })
 }
 
-/// What may prevent stopping a member once the others are repaired. It cannot be measured before, but an override must be shown.
+/// What may prevent stopping a member once the others are repaired. It cannot be measured before,
+/// but an override must be shown.
 fn after_repairs() -> [Objection; 4] {
     let outage = "after the repairs, the others may be unable to work while a member restarts";
     [
         (Rule::LastCopy, outage),
         (Rule::Quorum, outage),
         (Rule::InSync, outage),
-        (Rule::LastReplica, "after the repairs, the only replica may restart"),
+        (
+            Rule::LastReplica,
+            "after the repairs, the only replica may restart",
+        ),
     ]
     .map(|(rule, measured)| rule.unknown(measured))
 }
 
-/// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
+/// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a
+/// snapshot.
 pub fn plan_action(
     situation: &Situation<'_>,
     restart: &Restart,
@@ -279,9 +425,12 @@ pub fn plan_action(
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
     let plan = match action {
-        Action::Restart { pod, as_primary } => {
-            member::plan(&situation.of_set(situation.set_of(pod.as_str()))?, restart, (pod, *as_primary), (id, now))?
-        }
+        Action::Restart { pod, as_primary } => member::plan(
+            &situation.of_set(situation.set_of(pod.as_str()))?,
+            restart,
+            (pod, *as_primary),
+            (id, now),
+        )?,
         Action::Hold => rollout::plan(situation, restart, true, (id, now)),
         Action::Release => rollout::plan(situation, restart, false, (id, now)),
         Action::Expand => resize::plan_expansion(situation, restart, (id, now))?,
@@ -292,24 +441,48 @@ pub fn plan_action(
 
 /// The checks that do not depend on a member.
 fn database_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
-    let unread = situation.snapshot.gap(Resource::Pods).map(|gap| Rule::NotRead.unknown(gap.to_string()));
-    let found = unread.into_iter().chain(check_not_deleting(situation)).chain(check_operator(situation, restart));
-    found.chain(rollout::objections(situation, restart)).collect()
+    let unread = situation
+        .snapshot
+        .gap(Resource::Pods)
+        .map(|gap| Rule::NotRead.unknown(gap.to_string()));
+    let found = unread
+        .into_iter()
+        .chain(check_not_deleting(situation))
+        .chain(check_operator(situation, restart));
+    found
+        .chain(rollout::objections(situation, restart))
+        .collect()
 }
 
 fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
-    let mut owners = situation.sets.iter().filter_map(|(_, head)| head.owner.as_ref());
+    let mut owners = situation
+        .sets
+        .iter()
+        .filter_map(|(_, head)| head.owner.as_ref());
     let owner = owners.find(|owner| owner.reverts && !owner.is_gitops)?;
     let measured = format!("managed by {} ({})", owner.title, owner.by);
-    let objection = Rule::Owner.permanent(measured).limit("the operator restarts its members");
+    let objection = Rule::Owner
+        .permanent(measured)
+        .limit("the operator restarts its members");
     Some(if restart.rolling.kind.is_rollout() {
-        objection.hint("change the template through the operator's resource; the operator then replaces the pods")
+        objection.hint(
+            "change the template through the operator's resource; the operator then replaces the \
+             pods",
+        )
     } else {
-        objection.hint(owner.restart.as_deref().unwrap_or("use the restart of the operator")).under(Rule::Operator)
+        objection
+            .hint(
+                owner
+                    .restart
+                    .as_deref()
+                    .unwrap_or("use the restart of the operator"),
+            )
+            .under(Rule::Operator)
     })
 }
 
-/// Whether a member accepts the writes of its database or its shard, or passes them on to the other members.
+/// Whether a member accepts the writes of its database or its shard, or passes them on to the other
+/// members.
 pub(super) fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
     match row.role {
         Known::Value(Role::Primary | Role::StandbyLeader) => true,
@@ -319,23 +492,36 @@ pub(super) fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
 }
 
 /// The members that could replace a primary.
-pub(super) fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
-    let others = situation.database.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
+pub(super) fn replicas_of<'s>(
+    situation: &'s Situation<'_>,
+    primary: &'s Row,
+) -> impl Iterator<Item = &'s Row> {
+    let others = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         primary.role == Known::Value(Role::Primary)
             || row.role == Known::Value(Role::Replica)
-                && situation.shard_primary_of(&row.pod).is_some_and(|found| found == primary.pod)
+                && situation
+                    .shard_primary_of(&row.pod)
+                    .is_some_and(|found| found == primary.pod)
     })
 }
 
-/// Chooses the candidate for the switchover from a member; `None` if it needs none, or none is possible.
+/// Chooses the candidate for the switchover from a member; `None` if it needs none, or none is
+/// possible.
 fn switchover(
     situation: &Situation<'_>,
     restart: &Restart,
     row: &Row,
     is_healthy: bool,
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
-    (situation.engine.can_switch_over() && row.state == PodState::Ready && is_primary(situation, row)).then_some(())?;
+    (situation.engine.can_switch_over()
+        && row.state == PodState::Ready
+        && is_primary(situation, row))
+    .then_some(())?;
     replicas_of(situation, row).next()?;
     if why_primary_stays(situation, &row.pod, &restart.overrides).is_some() {
         return None;
@@ -347,22 +533,46 @@ fn switchover(
     let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
         Ok(found) => found,
         // The hold ends the rollout of the controller.
-        Err(refusal) if refusal.objections.iter().all(|one| one.rule == Rule::Rollout) => return Some(Ok(None)),
+        Err(refusal)
+            if refusal
+                .objections
+                .iter()
+                .all(|one| one.rule == Rule::Rollout) =>
+        {
+            return Some(Ok(None));
+        }
         Err(refusal) => return Some(Err(refusal.objections)),
     };
-    found.retain(|candidate| replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod));
-    // Not by lag, which changes constantly. A later rollout by the controller begins with the highest ordinal.
+    found.retain(|candidate| {
+        replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod)
+    });
+    // Not by lag, which changes constantly. A later rollout by the controller begins with the
+    // highest ordinal.
     found.sort_by_key(|candidate| {
-        let is_synchronous = matches!(candidate.row.sync, Some(SyncState::Sync | SyncState::Quorum));
-        (!candidate.is_eligible(), !is_synchronous, candidate.row.ordinal)
+        let is_synchronous = matches!(
+            candidate.row.sync,
+            Some(SyncState::Sync | SyncState::Quorum)
+        );
+        (
+            !candidate.is_eligible(),
+            !is_synchronous,
+            candidate.row.ordinal,
+        )
     });
     let best = found.into_iter().next()?;
-    Some(if best.is_eligible() { Ok(Some(best.row.pod)) } else { Err(best.objections) })
+    Some(if best.is_eligible() {
+        Ok(Some(best.row.pod))
+    } else {
+        Err(best.objections)
+    })
 }
 
 /// The alternative to a switchover that is refused.
 fn no_switchover(primary: &Row) -> Objection {
-    let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
+    let measured = format!(
+        "a switchover from {} is refused, for the reasons above",
+        primary.pod
+    );
     let rule = "without one, there are no writes while the primary restarts";
     Rule::Primary.permanent(measured).limit(rule)
 }

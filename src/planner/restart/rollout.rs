@@ -1,90 +1,183 @@
-//! The revisions of a rolling restart, and the `OnDelete` that keeps the controller from replacing pods in its own order.
+//! The revisions of a rolling restart, and the `OnDelete` that keeps the controller from replacing
+//! pods in its own order.
 
 use jiff::Timestamp;
 
 use super::Restart;
 use crate::analyze::facts::{Head, PodState, Row};
 use crate::model::{
-    ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Rule, STRATEGY_ANNOTATION, UpdateStrategy, Workload,
+    ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Rule, STRATEGY_ANNOTATION,
+    UpdateStrategy, Workload,
 };
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartKind, RunId, SetHas, Step, Timeout, Undo, When,
-    WorkloadRef,
+    self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartKind, RunId, SetHas, Step,
+    Timeout, Undo, When, WorkloadRef,
 };
 use crate::planner::Situation;
 
 /// The timeout for the controller to observe a change.
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// The revision that the pods of a StatefulSet are to get; `None` if it has joined the database since.
+/// The revision that the pods of a StatefulSet are to get; `None` if it has joined the database
+/// since.
 fn target<'r>(restart: &'r Restart, set: &Workload) -> Option<&'r String> {
     restart.rolling.revisions.get(&set.name())
 }
 
 /// Whether the template of a StatefulSet is still to be replaced.
 fn is_reverted(restart: &Restart, set: &Workload) -> bool {
-    restart.rolling.revert.as_ref().is_some_and(|revert| revert.from.as_ref() == Some(&set.status.update_revision))
+    restart
+        .rolling
+        .revert
+        .as_ref()
+        .is_some_and(|revert| revert.from.as_ref() == Some(&set.status.update_revision))
 }
 
 fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator<Item = &'s Row> {
-    situation.database.rows.iter().filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
+    situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
 }
 
-/// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the next change.
+/// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the
+/// next change.
 pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
     let has_work = |set: &Workload| {
-        let is_outdated = |row: &Row| row.revision.is_some() && row.revision.as_ref() != target(restart, set);
+        let is_outdated =
+            |row: &Row| row.revision.is_some() && row.revision.as_ref() != target(restart, set);
         restart.rolling.kind == RestartKind::Canary && restart.rolling.pods.is_empty()
             || is_reverted(restart, set)
             || rows_of(situation, set).any(is_outdated)
     };
     let needs_hold = |set: &&Workload| set.update != UpdateStrategy::OnDelete && has_work(set);
-    situation.statefulsets().filter(|_| restart.rolling.kind.is_rollout()).filter(needs_hold).collect()
+    situation
+        .statefulsets()
+        .filter(|_| restart.rolling.kind.is_rollout())
+        .filter(needs_hold)
+        .collect()
 }
 
 pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
     let set = WorkloadRef::of(set);
-    let effect = |held| Effect::HoldRollout { set: set.clone(), held };
-    let check = |held| Check::Set(SetHas::Hold { set: set.clone(), held });
-    let (undo, requires) = if held {
-        (Undo::by(effect(false), AppliedWhen::Observed(check(false)), Vec::new()), Vec::new())
-    } else {
-        (Undo::NotNeeded { why: "no pod restarts".to_owned() }, vec![Check::Set(SetHas::UpdatedPods(set.clone()))])
+    let effect = |held| Effect::HoldRollout {
+        set: set.clone(),
+        held,
     };
-    Step { requires, ..Step::observed(effect(held), check(held), undo, TIMEOUT) }
+    let check = |held| {
+        Check::Set(SetHas::Hold {
+            set: set.clone(),
+            held,
+        })
+    };
+    let (undo, requires) = if held {
+        (
+            Undo::by(
+                effect(false),
+                AppliedWhen::Observed(check(false)),
+                Vec::new(),
+            ),
+            Vec::new(),
+        )
+    } else {
+        (
+            Undo::NotNeeded {
+                why: "no pod restarts".to_owned(),
+            },
+            vec![Check::Set(SetHas::UpdatedPods(set.clone()))],
+        )
+    };
+    Step {
+        requires,
+        ..Step::observed(effect(held), check(held), undo, TIMEOUT)
+    }
 }
 
 /// The steps before the first pod is replaced.
 pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
     let revert = |workload: &Workload| {
-        let (set, from) = (WorkloadRef::of(workload), workload.status.update_revision.clone());
+        let (set, from) = (
+            WorkloadRef::of(workload),
+            workload.status.update_revision.clone(),
+        );
         let to = target(restart, workload)?.clone();
-        let done = Check::Set(SetHas::Revision { set: set.clone(), revision: to.clone() });
-        let undo = Undo::NotNeeded { why: format!("no pod restarts; `rollout --to-revision {from}` returns") };
+        let done = Check::Set(SetHas::Revision {
+            set: set.clone(),
+            revision: to.clone(),
+        });
+        let undo = Undo::NotNeeded {
+            why: format!("no pod restarts; `rollout --to-revision {from}` returns"),
+        };
         let step = Step::observed(Effect::SetTemplate { set, from, to }, done, undo, TIMEOUT);
-        Some(Step { when: When::UnlessApplied, ..step })
+        Some(Step {
+            when: When::UnlessApplied,
+            ..step
+        })
     };
-    let reverts = situation.statefulsets().filter(|set| is_reverted(restart, set)).filter_map(revert);
-    unheld(situation, restart).into_iter().map(|set| hold_step(set, true)).chain(reverts).collect()
+    let reverts = situation
+        .statefulsets()
+        .filter(|set| is_reverted(restart, set))
+        .filter_map(revert);
+    unheld(situation, restart)
+        .into_iter()
+        .map(|set| hold_step(set, true))
+        .chain(reverts)
+        .collect()
 }
 
 /// The steps after the last pod is replaced.
 pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
     let unheld = unheld(situation, restart);
-    let is_held = |set: &&Workload| set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unheld.contains(set);
-    let sets = situation.statefulsets().filter(|_| restart.rolling.kind == RestartKind::Rollout);
-    sets.filter(is_held).map(|set| hold_step(set, false)).collect()
+    let is_held = |set: &&Workload| {
+        set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unheld.contains(set)
+    };
+    let sets = situation
+        .statefulsets()
+        .filter(|_| restart.rolling.kind == RestartKind::Rollout);
+    sets.filter(is_held)
+        .map(|set| hold_step(set, false))
+        .collect()
 }
 
 /// Plans the hold or its end.
-pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id, now): (RunId, Timestamp)) -> Plan {
-    let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
-    let owner = situation.database.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
-    let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
-    let on_failure = if held { OnFailure::Stop } else { OnFailure::Close };
-    Plan { notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, Vec::new()) }
-        .with_phases([plan::Phase { on_failure, ..plan::Phase::of(steps) }])
+pub(super) fn plan(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    held: bool,
+    (id, now): (RunId, Timestamp),
+) -> Plan {
+    let steps = if held {
+        hold_steps(situation, restart)
+    } else {
+        release_steps(situation, restart)
+    };
+    let owner = situation
+        .database
+        .head
+        .owner
+        .as_ref()
+        .filter(|_| held && restart.rolling.revert.is_some());
+    let notes = owner.map(|owner| {
+        format!(
+            "{} still has the other template: correct it there, too",
+            owner.title
+        )
+    });
+    let on_failure = if held {
+        OnFailure::Stop
+    } else {
+        OnFailure::Close
+    };
+    Plan {
+        notes: Vec::from_iter(notes),
+        ..situation.plan(id, now, Goal::Rollout { held }, Vec::new())
+    }
+    .with_phases([plan::Phase {
+        on_failure,
+        ..plan::Phase::of(steps)
+    }])
 }
 
 /// The reasons why pods would get another revision than planned, or be replaced by others.
@@ -92,7 +185,10 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
     let unheld = unheld(situation, restart);
     let of_set = |(set, head): &(&Workload, Head)| {
         let refuse = |rule: Rule, kind, measured: &str, limit: &str| {
-            Some(rule.objection(kind, format!("{} {measured}", set.display())).limit(limit))
+            Some(
+                rule.objection(kind, format!("{} {measured}", set.display()))
+                    .limit(limit),
+            )
         };
         let revision = &set.status.update_revision;
         if !set.is_observed() || revision.is_empty() {
@@ -115,7 +211,9 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             } else {
                 format!("; that revision has reached {}", list(&has_it))
             };
-            let measured = format!("was changed to revision {revision} by another user or controller{reached}");
+            let measured = format!(
+                "was changed to revision {revision} by another user or controller{reached}"
+            );
             let hint = format!("continue with `{}`", situation.command("rollout", ""));
             return Some(
                 refuse(
@@ -129,85 +227,171 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         if let UpdateStrategy::Other(name) = &set.update {
             let rule = "it is unknown when its controller replaces pods";
-            return refuse(Rule::Rollout, ObjectionKind::Permanent, &format!("has update strategy {name}"), rule);
+            return refuse(
+                Rule::Rollout,
+                ObjectionKind::Permanent,
+                &format!("has update strategy {name}"),
+                rule,
+            );
         }
-        let owner = head.owner.as_ref().filter(|owner| owner.is_gitops && owner.reverts);
+        let owner = head
+            .owner
+            .as_ref()
+            .filter(|owner| owner.is_gitops && owner.reverts);
         if let Some(owner) = owner.filter(|_| unheld.contains(set) || is_reverted(restart, set)) {
-            let rule = "if it reverts the StatefulSet, the controller replaces pods from the highest ordinal";
+            let rule = "if it reverts the StatefulSet, the controller replaces pods from the \
+                        highest ordinal";
             let source = owner.instead.as_deref().unwrap_or("its source");
-            let objection =
-                refuse(Rule::Gitops, ObjectionKind::Permanent, &format!("is managed by {}", owner.title), rule)?;
-            let hint =
-                format!("set updateStrategy OnDelete and the template in {source}, or suspend its synchronization");
+            let objection = refuse(
+                Rule::Gitops,
+                ObjectionKind::Permanent,
+                &format!("is managed by {}", owner.title),
+                rule,
+            )?;
+            let hint = format!(
+                "set updateStrategy OnDelete and the template in {source}, or suspend its \
+                 synchronization"
+            );
             return Some(objection.hint(hint));
         }
         check_same_revision(situation, restart, set)
     };
-    situation.sets.iter().filter_map(of_set).chain(check_downgrade(situation, restart)).collect()
+    situation
+        .sets
+        .iter()
+        .filter_map(of_set)
+        .chain(check_downgrade(situation, restart))
+        .collect()
 }
 
-/// Refuses if a member has failed after another one started with the new revision. Replacing it would count as a repair, and spread the cause.
+/// Refuses if a member has failed after another one started with the new revision. Replacing it
+/// would count as a repair, and spread the cause.
 pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     // A switchover stops the old primary on purpose.
     situation.engine.promoter.is_none().then_some(())?;
-    let pods = || situation.database.rows.iter().filter_map(|row| situation.pod(&row.pod));
-    let is_canary =
-        |pod: &&Pod| pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str);
+    let pods = || {
+        situation
+            .database
+            .rows
+            .iter()
+            .filter_map(|row| situation.pod(&row.pod))
+    };
+    let is_canary = |pod: &&Pod| {
+        pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str)
+    };
     let mut failed = pods().filter(|pod| {
-        restart.rolling.kind.is_rollout() && restart.is_pending(situation, &pod.name()) && !pod.is_ready()
+        restart.rolling.kind.is_rollout()
+            && restart.is_pending(situation, &pod.name())
+            && !pod.is_ready()
     });
     let (failed, canary) = failed.find_map(|pod| {
-        // Without a probe, a container that was already crashing is ready for a moment at each start.
-        (pod.restarts() == 0 || pod.containers.iter().any(|one| one.readiness_probe)).then_some(())?;
+        // Without a probe, a container that was already crashing is ready for a moment at each
+        // start.
+        (pod.restarts() == 0 || pod.containers.iter().any(|one| one.readiness_probe))
+            .then_some(())?;
         let (created, failed_at) = (pod.meta.created?, pod.condition("Ready")?.since?);
         let mut canaries = pods().filter(is_canary);
-        Some((pod, canaries.find(|one| one.meta.created.is_some_and(|at| created < at && at <= failed_at))?))
+        Some((
+            pod,
+            canaries.find(|one| {
+                one.meta
+                    .created
+                    .is_some_and(|at| created < at && at <= failed_at)
+            })?,
+        ))
     })?;
-    let measured = format!("{} has failed since {} started with the new revision", failed.meta.name, canary.meta.name);
+    let measured = format!(
+        "{} has failed since {} started with the new revision",
+        failed.meta.name, canary.meta.name
+    );
     let objection = Rule::Canary.transient(measured);
-    Some(objection.hint(format!("read the log of {}; --to-revision goes back", failed.meta.name)))
+    Some(objection.hint(format!(
+        "read the log of {}; --to-revision goes back",
+        failed.meta.name
+    )))
 }
 
 /// A restart must not roll out a template, nor run beside a rollout of the controller.
-fn check_same_revision(situation: &Situation<'_>, restart: &Restart, set: &Workload) -> Option<Objection> {
+fn check_same_revision(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    set: &Workload,
+) -> Option<Objection> {
     let differs = |row: &&Row| {
         let is_kept = set.is_held_by_partition(row.ordinal);
-        let next = if is_kept { &set.status.current_revision } else { &set.status.update_revision };
-        let is_replaced = restart.is_pending(situation, &row.pod) || set.update != UpdateStrategy::OnDelete && !is_kept;
-        is_replaced && row.revision.as_ref().is_some_and(|revision| revision != next)
+        let next = if is_kept {
+            &set.status.current_revision
+        } else {
+            &set.status.update_revision
+        };
+        let is_replaced = restart.is_pending(situation, &row.pod)
+            || set.update != UpdateStrategy::OnDelete && !is_kept;
+        is_replaced
+            && row
+                .revision
+                .as_ref()
+                .is_some_and(|revision| revision != next)
     };
-    let outdated: Vec<&PodName> = rows_of(situation, set).filter(differs).map(|row| &row.pod).collect();
+    let outdated: Vec<&PodName> = rows_of(situation, set)
+        .filter(differs)
+        .map(|row| &row.pod)
+        .collect();
     (!restart.rolling.kind.is_rollout() && !outdated.is_empty()).then(|| {
-        let measured = format!("the template of {} has changed since {} started", set.display(), list(&outdated));
+        let measured = format!(
+            "the template of {} has changed since {} started",
+            set.display(),
+            list(&outdated)
+        );
         Rule::Rollout
             .permanent(measured)
             .limit("a restart does not change the revision of a pod")
-            .hint(format!("apply it with `{}`", situation.command("rollout", "")))
+            .hint(format!(
+                "apply it with `{}`",
+                situation.command("rollout", "")
+            ))
     })
 }
 
 /// Refuses to replace a pod beside the controller.
 pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     let set = *unheld(situation, restart).first()?;
-    let measured = format!("another user or controller reverted the update strategy of {}", set.display());
+    let measured = format!(
+        "another user or controller reverted the update strategy of {}",
+        set.display()
+    );
     let rule = "its controller now replaces pods from the highest ordinal, without a switchover";
     Some(Rule::Rollout.permanent(measured).limit(rule))
 }
 
-/// Refuses to return to other images if a member has started with the new ones. Many databases cannot read their data after an upgrade.
+/// Refuses to return to other images if a member has started with the new ones. Many databases
+/// cannot read their data after an upgrade.
 fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     let revert = restart.rolling.revert.as_ref()?;
-    let set = situation.statefulsets().find(|set| set.name() == revert.set)?;
+    let set = situation
+        .statefulsets()
+        .find(|set| set.name() == revert.set)?;
     let has_started = |pod: &Pod, container: &ContainerSpec| {
-        let mut states = pod.container_states.iter().filter(|state| state.name == container.name);
-        states.any(|state| state.last_end.is_some() || matches!(state.now, Phase::Running { .. } | Phase::Ended(_)))
+        let mut states = pod
+            .container_states
+            .iter()
+            .filter(|state| state.name == container.name);
+        states.any(|state| {
+            state.last_end.is_some() || matches!(state.now, Phase::Running { .. } | Phase::Ended(_))
+        })
     };
     let is_upgraded = |pod: &&Pod| {
-        let is_server = |container: &&ContainerSpec| situation.container(pod).is_none_or(|name| name == container.name);
+        let is_server = |container: &&ContainerSpec| {
+            situation
+                .container(pod)
+                .is_none_or(|name| name == container.name)
+        };
         let mut servers = pod.containers.iter().filter(is_server);
         // A webhook may have changed the registry.
         let is_kept = |one: &ContainerSpec| {
-            revert.images.iter().any(|image| image.rsplit('/').next() == one.image.rsplit('/').next())
+            revert
+                .images
+                .iter()
+                .any(|image| image.rsplit('/').next() == one.image.rsplit('/').next())
         };
         servers.any(|one| !is_kept(one) && has_started(pod, one))
     };
@@ -218,20 +402,38 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
         .filter(|pod| pod.revision() != target(restart, set).map(String::as_str));
     let upgraded: Vec<&String> = pods.filter(is_upgraded).map(|pod| &pod.meta.name).collect();
     let measured = match upgraded[..] {
-        [] => format!("other images may have run with revision {}", list(&revert.passed)),
+        [] => format!(
+            "other images may have run with revision {}",
+            list(&revert.passed)
+        ),
         _ => format!("the new image has already run on {}", list(&upgraded)),
     };
     (!upgraded.is_empty() || !revert.passed.is_empty()).then(|| Rule::Downgrade.permanent(measured))
 }
 
-/// The ways out if a member does not work with the new revision, and other members still have another one.
-pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row) -> Option<String> {
+/// The ways out if a member does not work with the new revision, and other members still have
+/// another one.
+pub(super) fn stuck_hint(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+) -> Option<String> {
     let set = situation.set_of(row.pod.as_str());
-    let new = row.revision.as_ref().filter(|revision| Some(*revision) == target(restart, set))?;
+    let new = row
+        .revision
+        .as_ref()
+        .filter(|revision| Some(*revision) == target(restart, set))?;
     // With OnDelete, the current revision in the status does not advance.
     let ready = rows_of(situation, set).filter(|other| other.state == PodState::Ready);
-    let mut known = ready.filter_map(|other| other.revision.as_ref()).chain([&set.status.current_revision]);
+    let mut known = ready
+        .filter_map(|other| other.revision.as_ref())
+        .chain([&set.status.current_revision]);
     let previous = known.find(|old| *old != new && !old.is_empty())?;
-    let back = kubectl("stateful rollout {} --to-revision {} -n {}", &[&set.meta.name, previous, &set.meta.namespace]);
-    Some(format!("correct the template and run `rollout` again, or go back with `{back}`"))
+    let back = kubectl(
+        "stateful rollout {} --to-revision {} -n {}",
+        &[&set.meta.name, previous, &set.meta.namespace],
+    );
+    Some(format!(
+        "correct the template and run `rollout` again, or go back with `{back}`"
+    ))
 }

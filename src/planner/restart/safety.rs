@@ -3,7 +3,9 @@
 use super::{Restart, database_objections, is_primary, member, rollout};
 use crate::analyze::facts::{PodState, Row};
 use crate::analyze::{broken_reason, is_for_primary};
-use crate::model::{Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload};
+use crate::model::{
+    Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
+};
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
 use crate::planner::Situation;
 use crate::planner::checks;
@@ -13,20 +15,24 @@ use crate::planner::stop::{Disruption, check_restart, concerns_new_pod, may_stop
 /// Whether a primary is not the member that templates with fixed roles make the primary.
 pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
     let set = situation.set_of(primary.pod.as_str());
-    let mut others = situation.statefulsets().filter(|other| other.meta.uid != set.meta.uid);
+    let mut others = situation
+        .statefulsets()
+        .filter(|other| other.meta.uid != set.meta.uid);
     primary.ordinal != set.first_ordinal || !others.all(|other| is_for_primary(set, other))
 }
 
-/// Whether a pod is replaced because it does not work. It need not wait for the other members, which may depend on it.
+/// Whether a pod is replaced because it does not work. It need not wait for the other members,
+/// which may depend on it.
 pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
     let kind = restart.rolling.kind;
-    kind == RestartKind::Member || (kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row)
+    kind == RestartKind::Member
+        || (kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row)
 }
 
 /// Whether a member is ready, and is not outside of its cluster.
 pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
-    let is_outside =
-        row.role == Known::Value(Role::Detached) && checks::has_rejoined(situation, &row.pod) != Verdict::Holds;
+    let is_outside = row.role == Known::Value(Role::Detached)
+        && checks::has_rejoined(situation, &row.pod) != Verdict::Holds;
     row.state == PodState::Ready && !is_outside
 }
 
@@ -38,20 +44,31 @@ pub(in crate::planner) fn recheck(
     state: PlannedState,
 ) -> Vec<Objection> {
     let is_drained = state == PlannedState::Drained;
-    let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
+    let is_planned = |row: &&Row| {
+        situation
+            .pod(&row.pod)
+            .is_some_and(|found| found.meta.uid == pod.uid)
+    };
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
     match situation.database.rows.iter().find(is_planned) {
         // It serves nobody, and only its restart brings it back.
         Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
-            found.extend(check_member(situation, row, false).into_iter().filter(|one| concerns_new_pod(one.rule)));
+            found.extend(
+                check_member(situation, row, false)
+                    .into_iter()
+                    .filter(|one| concerns_new_pod(one.rule)),
+            );
         }
         Some(row) => {
             if !is_repair(situation, restart, row) {
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
             if is_primary(situation, row) && state != PlannedState::Primary {
-                let (measured, rule) = (format!("{} has become the primary", row.pod), "the plan is for a replica");
+                let (measured, rule) = (
+                    format!("{} has become the primary", row.pod),
+                    "the plan is for a replica",
+                );
                 found.push(Rule::PrimaryKept.permanent(measured).limit(rule));
             }
             // The engine's first step has changed the settings that its objections are about.
@@ -60,7 +77,10 @@ pub(in crate::planner) fn recheck(
         }
         None => found.push(
             Rule::Changed
-                .permanent(format!("pod/{} was deleted by another user or controller", pod.name))
+                .permanent(format!(
+                    "pod/{} was deleted by another user or controller",
+                    pod.name
+                ))
                 .limit("only the planned pod is restarted"),
         ),
     }
@@ -68,46 +88,94 @@ pub(in crate::planner) fn recheck(
 }
 
 /// Objects to each member that is not ready and in sync.
-pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except: Option<&PodName>) -> Vec<Objection> {
+pub(super) fn check_members(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    except: Option<&PodName>,
+) -> Vec<Objection> {
     let rule = "all members must be ready and in sync first";
     let status = situation.command("status", "");
     // A comparison of two members does not show which one is wrong.
-    let mut causes = situation.database.causes().filter(|_| situation.topology.has_manual_roles());
-    if let Some(split) = causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster)) {
+    let mut causes = situation
+        .database
+        .causes()
+        .filter(|_| situation.topology.has_manual_roles());
+    if let Some(split) =
+        causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster))
+    {
         let hint = format!("`{status}` shows what to do");
-        return vec![Rule::TwoPrimaries.permanent(split.message()).limit(rule).hint(hint)];
+        return vec![
+            Rule::TwoPrimaries
+                .permanent(split.message())
+                .limit(rule)
+                .hint(hint),
+        ];
     }
     let check = |row: &Row| {
-        let Objection { kind, measured: why, .. } =
-            checks::is_ready(row).objection().or_else(|| checks::has_rejoined(situation, &row.pod).objection())?;
-        let is_broken =
-            situation.pod(&row.pod).and_then(|pod| broken_reason(pod, situation.snapshot.taken_at)).is_some();
-        let kind = if is_broken && kind == ObjectionKind::Transient { ObjectionKind::Permanent } else { kind };
+        let Objection {
+            kind,
+            measured: why,
+            ..
+        } = checks::is_ready(row)
+            .objection()
+            .or_else(|| checks::has_rejoined(situation, &row.pod).objection())?;
+        let is_broken = situation
+            .pod(&row.pod)
+            .and_then(|pod| broken_reason(pod, situation.snapshot.taken_at))
+            .is_some();
+        let kind = if is_broken && kind == ObjectionKind::Transient {
+            ObjectionKind::Permanent
+        } else {
+            kind
+        };
         let hint = rollout::stuck_hint(situation, restart, row)
             .filter(|_| is_broken)
             .unwrap_or_else(|| format!("wait, or find the cause with `{status}`"));
         Some(Rule::MemberDown.objection(kind, why).hint(hint))
     };
-    let members = situation.database.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except);
+    let members = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && Some(&row.pod) != except);
     members
         .filter_map(check)
-        .chain(situation.statefulsets().filter_map(|set| check_available(situation, set)))
+        .chain(
+            situation
+                .statefulsets()
+                .filter_map(|set| check_available(situation, set)),
+        )
         .collect()
 }
 
-/// Objects while a pod has been ready for less than `minReadySeconds`. It uses the count of the controller, because clocks may differ.
+/// Objects while a pod has been ready for less than `minReadySeconds`. It uses the count of the
+/// controller, because clocks may differ.
 fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objection> {
-    let pods = set.ordinals().filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
+    let pods = set
+        .ordinals()
+        .filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
     let (name, seconds) = (&set.meta.name, set.min_ready_seconds);
-    (seconds > 0 && pods.filter(|pod| pod.is_ready()).count() > set.status.available as usize).then(|| {
-        let measured =
-            format!("a pod of statefulset/{name} has been ready for less than {seconds} s (minReadySeconds)");
-        Rule::NotReady.transient(measured).limit("a new pod may still fail").hint("wait, then run the command again")
-    })
+    (seconds > 0 && pods.filter(|pod| pod.is_ready()).count() > set.status.available as usize).then(
+        || {
+            let measured = format!(
+                "a pod of statefulset/{name} has been ready for less than {seconds} s \
+                 (minReadySeconds)"
+            );
+            Rule::NotReady
+                .transient(measured)
+                .limit("a new pod may still fail")
+                .hint("wait, then run the command again")
+        },
+    )
 }
 
-/// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a primary.
-pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_first: bool) -> Vec<Objection> {
+/// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a
+/// primary.
+pub(super) fn check_member(
+    situation: &Situation<'_>,
+    row: &Row,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
     check_stop(situation, row, Disruption::Restart, is_demoted_first)
 }
 
@@ -126,15 +194,16 @@ pub(in crate::planner) fn check_stop(
     found
 }
 
-/// Refuses if a start script may give a member its first role again. Many make the first ordinal the primary at every start, and
-/// their text cannot be judged.
+/// Refuses if a start script may give a member its first role again. Many make the first ordinal
+/// the primary at every start, and their text cannot be judged.
 pub(super) fn check_start_script(
     situation: &Situation<'_>,
     restart: &Restart,
     row: &Row,
     has_switchover: bool,
 ) -> Option<Objection> {
-    let has_manual_roles = situation.topology.has_manual_roles() && situation.topology.upstream.is_none();
+    let has_manual_roles =
+        situation.topology.has_manual_roles() && situation.topology.upstream.is_none();
     let set = situation.set_of(row.pod.as_str());
     let primaries = || situation.topology.primaries();
     let may_be_primary = match row.role.value() {
@@ -143,53 +212,87 @@ pub(super) fn check_start_script(
     };
     let is_first = row.ordinal == set.first_ordinal;
     let refuse = |why: &str| {
-        let measured = format!("{} may restart without its role, data or clients: {why}", row.pod);
+        let measured = format!(
+            "{} may restart without its role, data or clients: {why}",
+            row.pod
+        );
         Rule::RoleReset.permanent(measured)
     };
-    let was_primary = row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
+    let was_primary =
+        row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
     if has_manual_roles && was_primary && !may_be_primary {
-        return Some(refuse("it was promoted last, and may start as a second primary"));
+        return Some(refuse(
+            "it was promoted last, and may start as a second primary",
+        ));
     }
 
     // `SAFE` has the risks of replicas in another StatefulSet than the primary.
-    let is_beside_primary = primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
-    let has_other_role = if may_be_primary { has_moved(situation, row) } else { is_first && is_beside_primary };
+    let is_beside_primary =
+        primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
+    let has_other_role = if may_be_primary {
+        has_moved(situation, row)
+    } else {
+        is_first && is_beside_primary
+    };
     (has_manual_roles && has_other_role && !set.keeps_role()).then_some(())?;
     let is_one_of_several = may_be_primary && situation.statefulsets().count() > 1;
-    let why = start_script(situation, set)
-        .or_else(|| is_one_of_several.then(|| "its template may be that of the replicas".to_owned()))?;
+    let why = start_script(situation, set).or_else(|| {
+        is_one_of_several.then(|| "its template may be that of the replicas".to_owned())
+    })?;
     Some(refuse(&why).hint(declare_hint(set)))
 }
 
-/// Also applies if the cluster repairs a member by itself: one that has resynced outside of its PVC looks healthy.
+/// Also applies if the cluster repairs a member by itself: one that has resynced outside of its PVC
+/// looks healthy.
 pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
     let measured = "the new template may change a command, a volume, a port or the data directory";
-    let objection = Rule::RoleReset.permanent(measured).limit("each member must keep its data, role and clients");
+    let objection = Rule::RoleReset
+        .permanent(measured)
+        .limit("each member must keep its data, role and clients");
     restart
         .rolling
         .changes_startup
         .then(|| objection.hint("check the differences above, then override, first with --canary"))
 }
 
-/// The checks of a member that is neither ready nor responds. It may be the primary, or may have been.
+/// The checks of a member that is neither ready nor responds. It may be the primary, or may have
+/// been.
 fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let mut found = Vec::new();
     let findings = &situation.database.findings;
-    for finding in findings.iter().filter(|one| matches!(one.code, Code::FormerPrimary | Code::PrimaryRestartsEmpty)) {
+    for finding in findings
+        .iter()
+        .filter(|one| matches!(one.code, Code::FormerPrimary | Code::PrimaryRestartsEmpty))
+    {
         let status = situation.command("status", "");
-        let objection = Rule::History.permanent(finding.message()).limit(&finding.why);
+        let objection = Rule::History
+            .permanent(finding.message())
+            .limit(&finding.why);
         found.push(objection.hint(format!("`{status}` shows what to do first")));
     }
     let has_primary = situation.topology.primaries().next().is_some();
-    let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a clean shutdown";
-    found.extend(check_restart(situation, &row.pod).filter(|_| !has_primary).map(|objection| objection.hint(hint)));
+    let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a \
+                clean shutdown";
+    found.extend(
+        check_restart(situation, &row.pod)
+            .filter(|_| !has_primary)
+            .map(|objection| objection.hint(hint)),
+    );
     if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
-        let measured = format!("{} still confirms commits as a synchronous replica", row.pod);
+        let measured = format!(
+            "{} still confirms commits as a synchronous replica",
+            row.pod
+        );
         found.push(Rule::SyncStandby.transient(measured));
     }
     // Without automatic failover, replicas have no votes.
-    if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles()) {
-        let measured = format!("{} runs, but its role is unknown ({})", row.pod, row.role.why().unwrap_or_default());
+    if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles())
+    {
+        let measured = format!(
+            "{} runs, but its role is unknown ({})",
+            row.pod,
+            row.role.why().unwrap_or_default()
+        );
         let rule = "it may still serve clients, vote, or be recovering its data";
         found.push(Rule::RoleUnconfirmed.unknown(measured).limit(rule));
     }

@@ -8,8 +8,8 @@ use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo, SetHas, Step, Timeout,
-    Undo, UndoRules, When,
+    AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo,
+    SetHas, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::{Refusal, Situation, gitops};
 
@@ -43,30 +43,62 @@ pub struct ScaleDown {
 ///
 /// # Errors
 /// If any check refuses it.
-pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
+pub fn scale_down(
+    situation: &Situation<'_>,
+    request: &ScaleDown,
+    id: RunId,
+    now: Timestamp,
+) -> Result<Plan, Refusal> {
     let set = situation.workload;
-    let accepted = request.overrides.accept(objections(situation, request)).map_err(|objections| {
-        let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
-        Refusal { operation, objections }
-    })?;
+    let accepted = request
+        .overrides
+        .accept(objections(situation, request))
+        .map_err(|objections| {
+            let operation = format!(
+                "{}, {} -> {} replicas",
+                situation.display(),
+                set.replicas,
+                request.to
+            );
+            Refusal {
+                operation,
+                objections,
+            }
+        })?;
     let (mut phases, mut notes) = (Vec::new(), Vec::new());
     let (mut needs_scale_up, mut is_stale, mut all_drained) = (false, false, true);
-    for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
-        // If the whole database stops, its members keep their slots and votes, so that they can start together again.
+    for (row, to) in situation
+        .removed(request.to)
+        .zip((request.to..set.replicas).rev())
+    {
+        // If the whole database stops, its members keep their slots and votes, so that they can
+        // start together again.
         let stops_all = situation.remaining(request.to).next().is_none();
-        let removal = removal(situation, &row.pod, if stops_all { 0 } else { to }, request.throttle);
+        let removal = removal(
+            situation,
+            &row.pod,
+            if stops_all { 0 } else { to },
+            request.throttle,
+        );
         is_stale |= removal.stale_volume_reason.is_some();
         all_drained &= removal.drains_data;
         needs_scale_up |= is_stale || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
-            format!("keeps the old volume pv/{}: `{}` deletes it", volume.meta.name, situation.cleanup_command())
+            format!(
+                "keeps the old volume pv/{}: `{}` deletes it",
+                volume.meta.name,
+                situation.cleanup_command()
+            )
         }));
         phases.extend(removal_phases(situation, request, row, removal, to));
     }
     notes.extend((needs_scale_up && request.to > 0).then(|| {
-        let command = kubectl("stateful scale-up {} --by 1 -n {}", &[&set.meta.name, &set.meta.namespace]);
+        let command = kubectl(
+            "stateful scale-up {} --by 1 -n {}",
+            &[&set.meta.name, &set.meta.namespace],
+        );
         let flags = match (request.delete_pvcs, is_stale) {
             (true, _) => "",
             (false, true) => "; the kept PVC needs --delete-pvcs",
@@ -74,18 +106,38 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         };
         format!("add a member again with `{command}`, not with kubectl scale{flags}")
     }));
-    notes.extend(situation.engine.addition.note.filter(|_| request.to == 2).map(str::to_owned));
+    notes.extend(
+        situation
+            .engine
+            .addition
+            .note
+            .filter(|_| request.to == 2)
+            .map(str::to_owned),
+    );
     notes.extend(gitops::revert_notes(situation, request.to));
-    let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
-    let summary = match (set.claim_templates.is_empty(), request.delete_pvcs, all_drained) {
+    let goal = Goal::ScaleDown {
+        from: set.replicas,
+        to: request.to,
+    };
+    let summary = match (
+        set.claim_templates.is_empty(),
+        request.delete_pvcs,
+        all_drained,
+    ) {
         (true, ..) => "a removed member has no PVC of its own: its local data ends with its pod",
         (false, true, _) => "the PVCs of each removed member are DELETED",
-        (false, false, true) => "each removed member is drained first; its PVCs are kept, without data",
+        (false, false, true) => {
+            "each removed member is drained first; its PVCs are kept, without data"
+        }
         (false, false, false) => "the PVCs of each removed member are kept",
     };
-    Ok(Plan { summary: summary.to_owned(), notes, ..situation.plan(id, now, goal, accepted) }
-        .with_phases(phases)
-        .with_step_timeout(request.step_timeout))
+    Ok(Plan {
+        summary: summary.to_owned(),
+        notes,
+        ..situation.plan(id, now, goal, accepted)
+    }
+    .with_phases(phases)
+    .with_step_timeout(request.step_timeout))
 }
 
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
@@ -94,7 +146,11 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
         found.extend(check_data_kept(situation, request.to));
     }
     if request.to == 0 && !request.to_zero {
-        found.push(Rule::ToZero.permanent("no replica would remain").hint("pass --to-zero"));
+        found.push(
+            Rule::ToZero
+                .permanent("no replica would remain")
+                .hint("pass --to-zero"),
+        );
     }
     for row in situation.removed(request.to) {
         let removal = removal(situation, &row.pod, request.to, request.throttle);
@@ -114,58 +170,121 @@ pub(in crate::planner) fn removal(
     replicas: u32,
     throttle: Option<u64>,
 ) -> Removal {
-    let remaining_pods = situation.remaining(replicas).filter_map(|row| situation.pod(&row.pod));
-    let remaining = remaining_pods.map(|pod| (pod, situation.container(pod))).collect();
+    let remaining_pods = situation
+        .remaining(replicas)
+        .filter_map(|row| situation.pod(&row.pod));
+    let remaining = remaining_pods
+        .map(|pod| (pod, situation.container(pod)))
+        .collect();
     let container = situation.pod(pod).and_then(|pod| situation.container(pod));
-    let request = RemovalRequest { workload: situation.workload, name: pod.clone(), container, remaining, throttle };
+    let request = RemovalRequest {
+        workload: situation.workload,
+        name: pod.clone(),
+        container,
+        remaining,
+        throttle,
+    };
     let mut removal = situation.with_answers(|answers| situation.engine.removal(answers, &request));
-    removal.objections.extend(objections::check_free_space(situation, pod, &removal, replicas));
+    removal.objections.extend(objections::check_free_space(
+        situation, pod, &removal, replicas,
+    ));
     if throttle.is_some() && !removal.supports_throttle {
         let measured = format!("--throttle is not supported for {}", situation.engine.title);
-        let objection = Rule::Unsupported.permanent(measured).limit("a limit is never ignored");
+        let objection = Rule::Unsupported
+            .permanent(measured)
+            .limit("a limit is never ignored");
         removal.objections.push(objection.hint("omit --throttle"));
     }
     removal
 }
 
-/// The removal of one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the PVCs.
-fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, removal: Removal, to: u32) -> [Phase; 4] {
-    let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
+/// The removal of one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the
+/// PVCs.
+fn removal_phases(
+    situation: &Situation<'_>,
+    request: &ScaleDown,
+    row: &Row,
+    removal: Removal,
+    to: u32,
+) -> [Phase; 4] {
+    let Removal {
+        before,
+        still_empty,
+        removed_when,
+        rejoined_when,
+        after,
+        stale_volume_reason,
+        ..
+    } = removal;
     let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
 
-    let is_no_replica =
-        (to == 0 || row.role == Known::Value(Role::Detached)) && situation.remaining(to).next().is_some();
+    let is_no_replica = (to == 0 || row.role == Known::Value(Role::Detached))
+        && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
-        None if check_retention_policy(situation).is_some() => {
-            Undo::Impossible { why: format!("Kubernetes deletes the PVCs of {} (whenScaled: Delete)", row.pod) }
-        }
-        None if is_no_replica && situation.topology.has_manual_roles() => {
-            Undo::Impossible { why: format!("its template may start {} as a second primary", row.pod) }
-        }
+        None if check_retention_policy(situation).is_some() => Undo::Impossible {
+            why: format!(
+                "Kubernetes deletes the PVCs of {} (whenScaled: Delete)",
+                row.pod
+            ),
+        },
+        None if is_no_replica && situation.topology.has_manual_roles() => Undo::Impossible {
+            why: format!("its template may start {} as a second primary", row.pod),
+        },
         None if row.role.value().is_none()
             && situation.topology.has_manual_roles()
             && request.overrides.allows(Rule::RoleUnconfirmed) =>
         {
-            Undo::Impossible { why: format!("the role of {} is unknown: it may start as a second primary", row.pod) }
+            Undo::Impossible {
+                why: format!(
+                    "the role of {} is unknown: it may start as a second primary",
+                    row.pod
+                ),
+            }
         }
         None => undo_by_scaling_up(to, rejoined_when),
     };
     // During an interruption of the run, the member may have come back with new data.
-    let still_removed = removed_when.iter().chain(after.iter().flat_map(|step| &step.ensures)).cloned();
+    let still_removed = removed_when
+        .iter()
+        .chain(after.iter().flat_map(|step| &step.ensures))
+        .cloned();
     let gone = pod.clone().map(|pod| Check::Pod(pod, PodIs::Deleted));
     let kept = remaining_claims_kept(situation, request.to);
-    let safe: Vec<Check> =
-        [Check::Set(SetHas::Replicas(to)), kept.clone()].into_iter().chain(gone).chain(still_removed).collect();
+    let safe: Vec<Check> = [Check::Set(SetHas::Replicas(to)), kept.clone()]
+        .into_iter()
+        .chain(gone)
+        .chain(still_removed)
+        .collect();
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
-    scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
+    scale
+        .requires
+        .extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     scale.requires.extend(request.delete_pvcs.then_some(kept));
-    let claims = if request.delete_pvcs { own_claims(situation, row) } else { Vec::new() };
-    let deletions = claims.into_iter().filter_map(|claim| delete_claim_step(situation, claim, safe.clone()));
-    // Such a member could only return as a new one, which may start a second primary or cluster. So its removal stays prepared.
-    let barrier = Some("members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned());
-    let for_good = Phase { undo: UndoRules { barrier, ..UndoRules::default() }, ..Phase::default() };
-    let (with_member, without_member) = ([Check::Set(SetHas::Replicas(to + 1))], [Check::Set(SetHas::Replicas(to))]);
+    let claims = if request.delete_pvcs {
+        own_claims(situation, row)
+    } else {
+        Vec::new()
+    };
+    let deletions = claims
+        .into_iter()
+        .filter_map(|claim| delete_claim_step(situation, claim, safe.clone()));
+    // Such a member could only return as a new one, which may start a second primary or cluster. So
+    // its removal stays prepared.
+    let barrier = Some(
+        "members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned(),
+    );
+    let for_good = Phase {
+        undo: UndoRules {
+            barrier,
+            ..UndoRules::default()
+        },
+        ..Phase::default()
+    };
+    let (with_member, without_member) = (
+        [Check::Set(SetHas::Replicas(to + 1))],
+        [Check::Set(SetHas::Replicas(to))],
+    );
     [
         Phase::of(before).holding(with_member.clone()),
         for_good.with([scale]).holding(with_member),
@@ -176,22 +295,37 @@ fn removal_phases(situation: &Situation<'_>, request: &ScaleDown, row: &Row, rem
 
 /// The check that the first `replicas` ordinals still have their PVCs.
 pub(in crate::planner) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
-    let remaining = situation.remaining(replicas).flat_map(|row| &row.claims).collect::<Vec<_>>();
-    let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
+    let remaining = situation
+        .remaining(replicas)
+        .flat_map(|row| &row.claims)
+        .collect::<Vec<_>>();
+    let claims = situation
+        .snapshot
+        .claims
+        .iter()
+        .filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
     Check::ClaimsKept(claims.map(|claim| ObjectRef::of(&claim.meta)).collect())
 }
 
-/// The PVCs from the templates. Any other PVC that the pod mounts is shared, or belongs to something else.
+/// The PVCs from the templates. Any other PVC that the pod mounts is shared, or belongs to
+/// something else.
 fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> {
     let templates = &situation.workload.claim_templates;
-    let is_own = |claim: &&RowClaim| templates.iter().any(|one| claim.name.0 == format!("{}-{}", one.name, row.pod));
+    let is_own = |claim: &&RowClaim| {
+        templates
+            .iter()
+            .any(|one| claim.name.0 == format!("{}-{}", one.name, row.pod))
+    };
     row.claims.iter().filter(is_own).collect()
 }
 
 /// Scales up by one again, and waits for the member to rejoin.
 fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
     let from = to + 1;
-    let ready = [Check::Set(SetHas::MinReplicas(from)), Check::Set(SetHas::ReadyPods(from))];
+    let ready = [
+        Check::Set(SetHas::MinReplicas(from)),
+        Check::Set(SetHas::ReadyPods(from)),
+    ];
     Undo::by(
         Effect::SetReplicas { from: to, to: from },
         AppliedWhen::Observed(Check::Set(SetHas::MinReplicas(from))),
@@ -208,13 +342,21 @@ fn scale_step(
     to: u32,
 ) -> Step {
     let (from, grace) = (to + 1, situation.workload.template.grace_seconds);
-    let grace = grace.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or(DEFAULT_GRACE_SECONDS);
+    let grace = grace
+        .and_then(|seconds| u64::try_from(seconds).ok())
+        .unwrap_or(DEFAULT_GRACE_SECONDS);
     let gone = pod.map(|pod| Check::Pod(pod, PodIs::Deleted));
     let ready = (to > 0).then_some(Check::Set(SetHas::ReadyPods(to)));
-    let ensures = std::iter::once(Check::Set(SetHas::Replicas(to))).chain(gone).chain(ready).chain(removed_when);
+    let ensures = std::iter::once(Check::Set(SetHas::Replicas(to)))
+        .chain(gone)
+        .chain(ready)
+        .chain(removed_when);
     Step {
         when: When::Always,
-        requires: vec![Check::Set(SetHas::Replicas(from)), Check::Safe(SafeTo::Remove(row.pod.clone()))],
+        requires: vec![
+            Check::Set(SetHas::Replicas(from)),
+            Check::Safe(SafeTo::Remove(row.pod.clone())),
+        ],
         effect: Effect::SetReplicas { from, to },
         applied_when: AppliedWhen::Observed(Check::Set(SetHas::Replicas(to))),
         ensures: ensures.collect(),
@@ -242,22 +384,36 @@ pub(in crate::planner) fn delete_claim_step(
         effect: Effect::DeleteClaim { claim: claim_ref },
         applied_when: AppliedWhen::Observed(gone.clone()),
         ensures: vec![gone],
-        undo: Undo::Impossible { why: format!("the data of pvc/{} is deleted", claim.name) },
+        undo: Undo::Impossible {
+            why: format!("the data of pvc/{} is deleted", claim.name),
+        },
         timeout: DELETE_CLAIM_TIMEOUT,
     })
 }
 
 /// A note on the client sessions that end.
 fn sessions_note(row: &Row) -> Option<String> {
-    let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
+    let sessions = row
+        .sessions
+        .value()
+        .filter(|sessions| sessions.total() > 0)?;
     let ending = count(sessions.total(), "client session");
     let busy = sessions.active + sessions.idle_in_transaction;
-    let busy = if busy > 0 { format!(" ({busy} active or in a transaction)") } else { String::new() };
+    let busy = if busy > 0 {
+        format!(" ({busy} active or in a transaction)")
+    } else {
+        String::new()
+    };
     Some(format!("removing {} disconnects {ending}{busy}", row.pod))
 }
 
 /// Notes on what happens to the PVCs of an ordinal.
-fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request: &ScaleDown) -> Vec<String> {
+fn claim_notes(
+    situation: &Situation<'_>,
+    row: &Row,
+    removal: &Removal,
+    request: &ScaleDown,
+) -> Vec<String> {
     let running = matches!(row.state, PodState::Ready | PodState::NotReady(_));
     let reuse = match (&removal.stale_volume_reason, removal.drains_data, running) {
         (Some(why), _, _) => format!(", but {why}"),
@@ -274,7 +430,11 @@ fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request:
             format!("keeps {}{reuse}", describe_claim(claim, node))
         }
     };
-    own_claims(situation, row).into_iter().filter(|claim| claim.phase != "Missing").map(note).collect()
+    own_claims(situation, row)
+        .into_iter()
+        .filter(|claim| claim.phase != "Missing")
+        .map(note)
+        .collect()
 }
 
 /// A note on what is lost with a PVC.
@@ -290,5 +450,9 @@ pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&No
 
 fn describe_claim(claim: &RowClaim, node: Option<&NodeName>) -> String {
     let size = claim.size_bytes.map(bytes).unwrap_or_default();
-    format!("pvc/{} ({size}{})", claim.name, node.map(|node| format!(", on {node}")).unwrap_or_default())
+    format!(
+        "pvc/{} ({size}{})",
+        claim.name,
+        node.map(|node| format!(", on {node}")).unwrap_or_default()
+    )
 }

@@ -7,11 +7,13 @@ use super::objections::scale_down_objections;
 use crate::analyze::facts::{OrphanedClaim, Rollout};
 use crate::analyze::{is_for_primary, is_primary_label, is_replica_label};
 use crate::engine::{Addition, AdditionRequest, FollowEmpty, OldVolume, Rebuild};
-use crate::model::{Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict};
+use crate::model::{
+    Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict,
+};
 use crate::phrase::list;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, Phase, Plan, RunId, SafeTo, SetHas, Step,
-    Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, Phase, Plan, RunId,
+    SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::promote::{self, clients};
 use crate::planner::{Refusal, Situation, checks, gitops, helper};
@@ -41,18 +43,41 @@ pub struct ScaleUp {
 ///
 /// # Errors
 /// If any check refuses it.
-pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
+pub fn scale_up(
+    situation: &Situation<'_>,
+    request: &ScaleUp,
+    id: RunId,
+    now: Timestamp,
+) -> Result<Plan, Refusal> {
     let set = situation.workload;
-    let mut plan = situation.plan(id, now, Goal::ScaleUp { from: set.replicas, to: request.to }, Vec::new());
+    let mut plan = situation.plan(
+        id,
+        now,
+        Goal::ScaleUp {
+            from: set.replicas,
+            to: request.to,
+        },
+        Vec::new(),
+    );
     let mut objections = check_cluster(situation);
     let rows = situation.remaining(set.replicas);
-    let servers: Vec<_> = rows.filter_map(|row| promote::member_server(situation, &row.pod).ok()).collect();
+    let servers: Vec<_> = rows
+        .filter_map(|row| promote::member_server(situation, &row.pod).ok())
+        .collect();
     // The judgement of an engine is based on healthy members.
-    for from in if request.overrides.remaining(objections.clone()).is_empty() { set.replicas..request.to } else { 0..0 }
-    {
+    for from in if request.overrides.remaining(objections.clone()).is_empty() {
+        set.replicas..request.to
+    } else {
+        0..0
+    } {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
-        let orphaned: Vec<_> = situation.database.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
+        let orphaned: Vec<_> = situation
+            .database
+            .orphaned_claims
+            .iter()
+            .filter(|one| one.ordinal == ordinal)
+            .collect();
         let member = AdditionRequest {
             workload: set,
             name: pod.clone(),
@@ -61,37 +86,59 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
             servers: &servers,
             launch_settings: &request.launch_settings,
         };
-        let mut addition = situation.with_answers(|answers| situation.engine.addition(answers, &member));
+        let mut addition =
+            situation.with_answers(|answers| situation.engine.addition(answers, &member));
         let is_filled = !member.reuses_volume
             && !addition.is_cloned_by_template
             && fill(situation, &member, &mut addition, &mut plan.notes);
         let mut found = addition.objections.clone();
         found.extend(check_template_role(situation, is_filled));
-        found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
+        found.extend(check_orphaned(
+            situation,
+            &member,
+            &orphaned,
+            &addition.old_volume,
+        ));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(found);
         plan.interim_notes.extend(orphaned.iter().map(|one| {
             let reused = || format!("{pod} starts on pvc/{} with its old data", one.claim.name);
-            if member.reuses_volume { reused() } else { claim_deletion_note(&one.claim, one.node.as_ref()) }
+            if member.reuses_volume {
+                reused()
+            } else {
+                claim_deletion_note(&one.claim, one.node.as_ref())
+            }
         }));
         plan.notes.extend(
             addition
                 .manual_command
                 .filter(|_| addition.after.is_empty())
-                .map(|command| format!("if {pod} does not join by itself, add it with `{command}`")),
+                .map(|command| {
+                    format!("if {pod} does not join by itself, add it with `{command}`")
+                }),
         );
         add_phases(&mut plan, situation, &member, &orphaned, addition);
     }
     plan.accepted = request.overrides.accept(objections).map_err(|objections| {
-        let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
-        Refusal { operation, objections }
+        let operation = format!(
+            "{}, {} -> {} replicas",
+            situation.display(),
+            set.replicas,
+            request.to
+        );
+        Refusal {
+            operation,
+            objections,
+        }
     })?;
 
-    plan.notes.extend(gitops::revert_notes(situation, request.to));
+    plan.notes
+        .extend(gitops::revert_notes(situation, request.to));
     Ok(plan.with_step_timeout(request.step_timeout))
 }
 
-/// Adds the steps that make the new volumes those of a replica, whatever the template does with empty ones. False if the engine has none.
+/// Adds the steps that make the new volumes those of a replica, whatever the template does with
+/// empty ones. False if the engine has none.
 fn fill(
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
@@ -99,30 +146,58 @@ fn fill(
     notes: &mut Vec<String>,
 ) -> bool {
     let (before, clone, after, note) = match helper::plan_fill(situation, &member.name) {
-        Rebuild { objection: None, before, clone: clone @ Some(_), after, note, .. } => (before, clone, after, note),
-        // A replica that resyncs over the network is attached once it runs, by these steps or by its failover manager.
-        Rebuild { objection: None, resynced_when: Some(_), after, .. }
-            if situation.engine.copies.follow_empty == FollowEmpty::Primary =>
-        {
-            (Vec::new(), None, if situation.topology.has_manual_roles() { after } else { Vec::new() }, None)
-        }
+        Rebuild {
+            objection: None,
+            before,
+            clone: clone @ Some(_),
+            after,
+            note,
+            ..
+        } => (before, clone, after, note),
+        // A replica that resyncs over the network is attached once it runs, by these steps or by
+        // its failover manager.
+        Rebuild {
+            objection: None,
+            resynced_when: Some(_),
+            after,
+            ..
+        } if situation.engine.copies.follow_empty == FollowEmpty::Primary => (
+            Vec::new(),
+            None,
+            if situation.topology.has_manual_roles() {
+                after
+            } else {
+                Vec::new()
+            },
+            None,
+        ),
         _ => return false,
     };
     let container = situation.server_container().unwrap_or_default();
-    let steps =
-        clone.iter().flat_map(|clone| helper::steps((&member.name, &container), (HelperVolumes::First, None), clone));
-    let ready = Check::Set(SetHas::ReadyPods(situation.workload.replicas + member.added_before + 1));
+    let steps = clone.iter().flat_map(|clone| {
+        helper::steps(
+            (&member.name, &container),
+            (HelperVolumes::First, None),
+            clone,
+        )
+    });
+    let ready = Check::Set(SetHas::ReadyPods(
+        situation.workload.replicas + member.added_before + 1,
+    ));
     addition.objections.retain(|one| one.rule != Rule::SelfJoin);
     notes.extend(note);
     addition.before.extend(before.into_iter().chain(steps));
     addition.after.extend(helper::once(
-        [ready].into_iter().chain(clone.into_iter().flat_map(|clone| clone.rejoined_when)),
+        [ready]
+            .into_iter()
+            .chain(clone.into_iter().flat_map(|clone| clone.rejoined_when)),
         after,
     ));
     true
 }
 
-/// The addition of one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's steps, the wait.
+/// The addition of one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's
+/// steps, the wait.
 fn add_phases(
     plan: &mut Plan,
     situation: &Situation<'_>,
@@ -131,97 +206,182 @@ fn add_phases(
     addition: Addition,
 ) {
     let (set, pod) = (situation.workload, &member.name);
-    let (from, to) = (set.replicas + member.added_before, set.replicas + member.added_before + 1);
+    let (from, to) = (
+        set.replicas + member.added_before,
+        set.replicas + member.added_before + 1,
+    );
     let revision = &set.status.update_revision;
     let safe = |deletes_pvcs| {
         vec![
             Check::Set(SetHas::Replicas(from)),
-            Check::Safe(SafeTo::Add { pod: pod.clone(), revision: revision.clone(), deletes_pvcs }),
+            Check::Safe(SafeTo::Add {
+                pod: pod.clone(),
+                revision: revision.clone(),
+                deletes_pvcs,
+            }),
         ]
     };
     let (mut requires, mut steps) = (safe(false), Vec::new());
     if member.reuses_volume {
-        let claims = situation.snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
+        let claims = situation
+            .snapshot
+            .claims
+            .iter()
+            .filter(|claim| claim.meta.namespace == set.meta.namespace);
         let own = claims.filter(|claim| orphaned.iter().any(|one| one.claim.name == claim.name()));
         let claims: Vec<_> = own.map(|claim| ObjectRef::of(&claim.meta)).collect();
         plan.claims.extend(claims.clone());
         requires.push(Check::ClaimsKept(claims));
     } else {
-        let requires = [safe(true), vec![remaining_claims_kept(situation, set.replicas)]].concat();
-        steps.extend(orphaned.iter().filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())));
+        let requires = [
+            safe(true),
+            vec![remaining_claims_kept(situation, set.replicas)],
+        ]
+        .concat();
+        steps.extend(
+            orphaned
+                .iter()
+                .filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())),
+        );
     }
-    steps.extend(addition.before.into_iter().map(|step| Step { requires: requires.clone(), ..step }));
-    let undo = Undo::Impossible { why: format!("{pod} may have data or a vote; `scale-down` removes it") };
-    let scale =
-        Step::observed(Effect::SetReplicas { from, to }, Check::Set(SetHas::Replicas(to)), undo, CREATE_TIMEOUT);
-    let ensures = vec![Check::Set(SetHas::Replicas(to)), Check::Set(SetHas::Pods(vec![pod.clone()]))];
-    steps.push(Step { requires, ensures, ..scale });
-    plan.phases.push(Phase::of(steps).holding([Check::Set(SetHas::Replicas(from))]));
-    let after = addition.after.into_iter().map(|step| Step { timeout: JOIN_TIMEOUT, ..step });
+    steps.extend(addition.before.into_iter().map(|step| Step {
+        requires: requires.clone(),
+        ..step
+    }));
+    let undo = Undo::Impossible {
+        why: format!("{pod} may have data or a vote; `scale-down` removes it"),
+    };
+    let scale = Step::observed(
+        Effect::SetReplicas { from, to },
+        Check::Set(SetHas::Replicas(to)),
+        undo,
+        CREATE_TIMEOUT,
+    );
+    let ensures = vec![
+        Check::Set(SetHas::Replicas(to)),
+        Check::Set(SetHas::Pods(vec![pod.clone()])),
+    ];
+    steps.push(Step {
+        requires,
+        ensures,
+        ..scale
+    });
+    plan.phases
+        .push(Phase::of(steps).holding([Check::Set(SetHas::Replicas(from))]));
+    let after = addition.after.into_iter().map(|step| Step {
+        timeout: JOIN_TIMEOUT,
+        ..step
+    });
     let wait = Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: Effect::Wait { description: format!("wait for {pod} to join") },
+        effect: Effect::Wait {
+            description: format!("wait for {pod} to join"),
+        },
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Set(SetHas::ReadyPods(to)), Check::Member(pod.clone(), MemberIs::InSync)],
-        undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
+        ensures: vec![
+            Check::Set(SetHas::ReadyPods(to)),
+            Check::Member(pod.clone(), MemberIs::InSync),
+        ],
+        undo: Undo::NotNeeded {
+            why: "waiting changes nothing".to_owned(),
+        },
         timeout: JOIN_TIMEOUT,
     };
-    plan.phases.push(Phase::of(after.chain([wait])).holding([Check::Set(SetHas::Replicas(to))]));
+    plan.phases
+        .push(Phase::of(after.chain([wait])).holding([Check::Set(SetHas::Replicas(to))]));
 }
 
-/// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
+/// The reasons against any new member: the current ones must be a healthy cluster, as after a
+/// scale-down.
 fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     let (set, head) = (situation.workload, &situation.database.head);
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
-        let objection = Rule::NotReady.permanent("the StatefulSet has no members").limit(rule);
+        let objection = Rule::NotReady
+            .permanent("the StatefulSet has no members")
+            .limit(rule);
         return vec![objection.hint(if situation.remaining(0).next().is_some() {
-            "make sure that its template starts no second primary or cluster, then use `kubectl scale`"
+            "make sure that its template starts no second primary or cluster, then use `kubectl \
+             scale`"
         } else {
             "start all former members together with `kubectl scale`"
         })];
     }
-    let has_rollout = matches!(head.rollout, Rollout::InProgress { .. } | Rollout::Stuck { .. })
-        || head.partition.is_some_and(|partition| partition > set.replicas);
+    let has_rollout = matches!(
+        head.rollout,
+        Rollout::InProgress { .. } | Rollout::Stuck { .. }
+    ) || head
+        .partition
+        .is_some_and(|partition| partition > set.replicas);
     let mut found = scale_down_objections(situation, set.replicas);
-    // Another member can only help a PDB and synchronous replication. A paused rollout gives new pods the new revision.
+    // Another member can only help a PDB and synchronous replication. A paused rollout gives new
+    // pods the new revision.
     found.retain(|one| {
-        !matches!(one.rule, Rule::PdbKept | Rule::MinReplicas) && (one.rule != Rule::Rollout || has_rollout)
+        !matches!(one.rule, Rule::PdbKept | Rule::MinReplicas)
+            && (one.rule != Rule::Rollout || has_rollout)
     });
-    let split = situation.topology.findings.iter().find(|one| one.code == Code::SeparateCluster);
-    found.extend(
-        split.map(|finding| Rule::Clusters.transient(finding.message()).limit("all members must be in one cluster")),
-    );
-    let detached = situation.database.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
+    let split = situation
+        .topology
+        .findings
+        .iter()
+        .find(|one| one.code == Code::SeparateCluster);
+    found.extend(split.map(|finding| {
+        Rule::Clusters
+            .transient(finding.message())
+            .limit("all members must be in one cluster")
+    }));
+    let detached = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.role == Known::Value(Role::Detached));
     // An arbiter only votes.
-    let detached = detached.filter(|row| checks::has_rejoined(situation, &row.pod) != Verdict::Holds);
+    let detached =
+        detached.filter(|row| checks::has_rejoined(situation, &row.pod) != Verdict::Holds);
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
-        Rule::NotReady.transient(measured).limit("all current members must be in the cluster")
+        Rule::NotReady
+            .transient(measured)
+            .limit("all current members must be in the cluster")
     }));
     found
 }
 
-/// Refuses a template that may start a primary or a cluster. Where a database has several StatefulSets, one of them usually does.
+/// Refuses a template that may start a primary or a cluster. Where a database has several
+/// StatefulSets, one of them usually does.
 fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Objection> {
     let set = situation.workload;
-    let has_label =
-        |is_role: fn(&str, &str) -> bool| set.template.labels.iter().any(|(key, value)| is_role(key, value));
+    let has_label = |is_role: fn(&str, &str) -> bool| {
+        set.template
+            .labels
+            .iter()
+            .any(|(key, value)| is_role(key, value))
+    };
     let is_one_of_several = situation.statefulsets().count() > 1;
     let is_for_replicas = has_label(is_replica_label)
-        || situation.statefulsets().any(|other| other.meta.uid != set.meta.uid && is_for_primary(other, set));
+        || situation
+            .statefulsets()
+            .any(|other| other.meta.uid != set.meta.uid && is_for_primary(other, set));
     let makes_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
     let risk = (makes_primary && situation.topology.has_manual_roles())
         .then_some("may start a second primary")
-        .or_else(|| situation.engine.addition.risk.filter(|_| !is_for_replicas && !is_filled))?;
+        .or_else(|| {
+            situation
+                .engine
+                .addition
+                .risk
+                .filter(|_| !is_for_replicas && !is_filled)
+        })?;
     let measured = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
     } else {
         "check that the template adds a new member to the cluster"
     };
-    let objection = Rule::NewCluster.unknown(measured).limit("a new member must join the others");
+    let objection = Rule::NewCluster
+        .unknown(measured)
+        .limit("a new member must join the others");
     Some(objection.hint(hint).under(Rule::SelfJoin))
 }
 
@@ -233,29 +393,62 @@ fn check_orphaned(
     old_volume: &OldVolume,
 ) -> Option<Objection> {
     let pod = &member.name;
-    if let Some(busy) = orphaned.iter().find(|one| one.used_by.is_some() || one.claim.phase == "Terminating") {
-        let state = busy.used_by.as_ref().map_or("terminating".to_owned(), |user| format!("used by pod/{user}"));
+    if let Some(busy) = orphaned
+        .iter()
+        .find(|one| one.used_by.is_some() || one.claim.phase == "Terminating")
+    {
+        let state = busy
+            .used_by
+            .as_ref()
+            .map_or("terminating".to_owned(), |user| {
+                format!("used by pod/{user}")
+            });
         let measured = format!("pvc/{} is {state}", busy.claim.name);
-        return Some(Rule::Claim.transient(measured).limit("an orphaned PVC must be unused"));
+        return Some(
+            Rule::Claim
+                .transient(measured)
+                .limit("an orphaned PVC must be unused"),
+        );
     }
     if !member.reuses_volume {
-        let older = orphaned.iter().find(|one| situation.predates_members(&one.claim.name)).map(|one| {
-            let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-            Rule::Diverged.unknown(super::objections::older_claim(&one.claim.name)).limit(rule)
-        });
-        return check_deletion(situation, pod).filter(|_| !orphaned.is_empty()).or(older);
+        let older = orphaned
+            .iter()
+            .find(|one| situation.predates_members(&one.claim.name))
+            .map(|one| {
+                let rule = format!(
+                    "the PVCs of {pod} are deleted only if the other members have all data"
+                );
+                Rule::Diverged
+                    .unknown(super::objections::older_claim(&one.claim.name))
+                    .limit(rule)
+            });
+        return check_deletion(situation, pod)
+            .filter(|_| !orphaned.is_empty())
+            .or(older);
     }
-    let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
+    let names: Vec<String> = orphaned
+        .iter()
+        .map(|one| format!("pvc/{}", one.claim.name))
+        .collect();
     let refuse = |kind, why: &str| {
-        let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
+        let measured = format!(
+            "{pod} would start with the old data on {}: {why}",
+            list(&names)
+        );
         Rule::StaleVolume
             .objection(kind, measured)
             .hint("pass --delete-pvcs to delete that data and give it new volumes")
     };
     if situation.is_fenced(pod) {
-        return Some(refuse(ObjectionKind::Permanent, "it is a fenced former primary, which cannot start"));
+        return Some(refuse(
+            ObjectionKind::Permanent,
+            "it is a fenced former primary, which cannot start",
+        ));
     }
-    let bound = orphaned.iter().filter(|one| one.claim.phase == "Bound").count();
+    let bound = orphaned
+        .iter()
+        .filter(|one| one.claim.phase == "Bound")
+        .count();
     let why = match old_volume {
         OldVolume::Stale(why) => return Some(refuse(ObjectionKind::Permanent, why)),
         OldVolume::Unknown(why) => why,
@@ -270,9 +463,14 @@ fn check_orphaned(
     Some(refuse(ObjectionKind::Unknown, why).under(Rule::OldData))
 }
 
-/// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.
+/// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may
+/// have removed their pod.
 fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection> {
-    let critical = situation.database.findings.iter().find(|one| one.severity == Severity::Critical);
+    let critical = situation
+        .database
+        .findings
+        .iter()
+        .find(|one| one.severity == Severity::Critical);
     let why = match (critical, &situation.topology.members_without_pod) {
         (Some(finding), _) => finding.message(),
         _ if situation.topology.primaries().count() == 1
@@ -303,9 +501,13 @@ pub(in crate::planner) fn recheck(
 ) -> Vec<Objection> {
     let mut found = plan.overrides().remaining(check_cluster(situation));
     found.extend(check_deletion(situation, pod).filter(|_| deletes_pvcs));
-    found.extend((situation.workload.status.update_revision != revision).then(|| {
-        let rule = "a new pod must have the template for which the plan was made";
-        Rule::Rollout.permanent("the pod template has changed").limit(rule)
-    }));
+    found.extend(
+        (situation.workload.status.update_revision != revision).then(|| {
+            let rule = "a new pod must have the template for which the plan was made";
+            Rule::Rollout
+                .permanent("the pod template has changed")
+                .limit(rule)
+        }),
+    );
     found
 }

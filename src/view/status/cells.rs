@@ -48,7 +48,9 @@ pub(super) fn role(row: &Row, engine_known: bool) -> Cell {
 pub(super) fn lag(row: &Row, engine_known: bool) -> Cell {
     match (&row.lag, &row.role) {
         (Some(lag), _) => measured_lag(lag),
-        (None, Known::Value(Role::Primary | Role::StandbyLeader | Role::Peer | Role::Detached)) => Cell::none(),
+        (None, Known::Value(Role::Primary | Role::StandbyLeader | Role::Peer | Role::Detached)) => {
+            Cell::none()
+        }
         (None, _) if engine_known => Cell::unknown(),
         (None, _) => Cell::none(),
     }
@@ -59,7 +61,11 @@ fn measured_lag(lag: &Lag) -> Cell {
         (None, None) => Cell::unknown(),
         (Some(bytes), None) => Cell::new(format!("{} ?", phrase::bytes(*bytes))),
         (None, Some(delay)) => Cell::new(format!("? {}", phrase::delay(*delay))),
-        (Some(bytes), Some(delay)) => Cell::new(format!("{} {}", phrase::bytes(*bytes), phrase::delay(*delay))),
+        (Some(bytes), Some(delay)) => Cell::new(format!(
+            "{} {}",
+            phrase::bytes(*bytes),
+            phrase::delay(*delay)
+        )),
     }
 }
 
@@ -70,7 +76,11 @@ pub(super) fn sessions(sessions: Sessions) -> String {
 
 /// The active sessions; unknown if some sessions have no known state.
 fn active(sessions: Sessions) -> String {
-    if sessions.unclassified == 0 { sessions.active.to_string() } else { "?".to_owned() }
+    if sessions.unclassified == 0 {
+        sessions.active.to_string()
+    } else {
+        "?".to_owned()
+    }
 }
 
 /// Like [`sessions`], with those that are idle in a transaction and may hold locks.
@@ -87,13 +97,21 @@ pub(super) fn describe_sessions(sessions: Sessions) -> String {
         0 => String::new(),
         some => format!(", {some} idle in transaction"),
     };
-    let active = if sessions.unclassified == 0 { format!(", {} active", sessions.active) } else { String::new() };
+    let active = if sessions.unclassified == 0 {
+        format!(", {} active", sessions.active)
+    } else {
+        String::new()
+    };
     format!("{} open{active}{idle}", sessions.total())
 }
 
 /// The PVC's name, its phase if it is not bound, and the number of further PVCs.
 pub(super) fn claim(claim: &RowClaim, more: usize) -> Cell {
-    let more = if more == 0 { String::new() } else { format!(" +{more}") };
+    let more = if more == 0 {
+        String::new()
+    } else {
+        format!(" +{more}")
+    };
     if claim.phase == "Bound" {
         Cell::new(format!("{}{more}", claim.name))
     } else {
@@ -103,12 +121,18 @@ pub(super) fn claim(claim: &RowClaim, more: usize) -> Cell {
 
 pub(super) fn used(claim: &RowClaim) -> Cell {
     let capacity = claim.file_system_bytes.or(claim.size_bytes);
-    let share = claim.used_bytes.value().zip(capacity).and_then(|(used, capacity)| phrase::percent(*used, capacity));
+    let share = claim
+        .used_bytes
+        .value()
+        .zip(capacity)
+        .and_then(|(used, capacity)| phrase::percent(*used, capacity));
     share.map_or_else(Cell::unknown, Cell::new)
 }
 
 pub(super) fn used_in_bytes(claim: &RowClaim) -> Cell {
-    let Some(used) = claim.used_bytes.value() else { return used(claim) };
+    let Some(used) = claim.used_bytes.value() else {
+        return used(claim);
+    };
     let capacity = claim.file_system_bytes.or(claim.size_bytes);
     let share = capacity
         .and_then(|capacity| phrase::percent(*used, capacity))
@@ -121,5 +145,6 @@ pub(super) fn size(claim: &RowClaim) -> Cell {
 }
 
 pub(super) fn or_none(text: Option<&str>) -> Cell {
-    text.filter(|text| !text.is_empty()).map_or_else(Cell::none, Cell::new)
+    text.filter(|text| !text.is_empty())
+        .map_or_else(Cell::none, Cell::new)
 }

@@ -18,15 +18,29 @@ fn is_running_change(finding: &MergedFinding) -> bool {
 
 /// Whether it warns of a risk, while something else is broken now.
 fn can_wait(finding: &MergedFinding, report: &Report) -> bool {
-    let is_broken = |one: &MergedFinding| one.severity != Severity::Note && !one.code.is_precaution();
-    finding.severity == Severity::Warning && finding.code.is_precaution() && report.causes().any(is_broken)
+    let is_broken =
+        |one: &MergedFinding| one.severity != Severity::Note && !one.code.is_precaution();
+    finding.severity == Severity::Warning
+        && finding.code.is_precaution()
+        && report.causes().any(is_broken)
 }
 
-/// Writes the notes, a running change and the problems, so that the last command on the screen is one that helps.
-pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layout, screen: &Screen) {
+/// Writes the notes, a running change and the problems, so that the last command on the screen is
+/// one that helps.
+pub(super) fn write(
+    out: &mut String,
+    report: &Report,
+    omit: Omit,
+    layout: Layout,
+    screen: &Screen,
+) {
     let is_urgent = layout.width == Width::Default
-        && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
-    let (mut notes, mut problems): (Vec<_>, Vec<_>) = report.causes().partition(|one| one.severity == Severity::Note);
+        && report
+            .first_problem()
+            .is_some_and(|first| first.severity == Severity::Critical);
+    let (mut notes, mut problems): (Vec<_>, Vec<_>) = report
+        .causes()
+        .partition(|one| one.severity == Severity::Note);
     problems.retain(|problem| omit < Omit::Risks || !can_wait(problem, report));
     notes.retain(|note| {
         !(omit >= Omit::Notes && !note.is_essential()
@@ -34,12 +48,23 @@ pub(super) fn write(out: &mut String, report: &Report, omit: Omit, layout: Layou
             || is_urgent && note.code == Code::PdbMissing)
     });
     for causes in [notes, Vec::from_iter(running_change(report)), problems] {
-        let indent = causes.iter().map(|cause| label(cause).0.len() + 2).max().unwrap_or_default();
+        let indent = causes
+            .iter()
+            .map(|cause| label(cause).0.len() + 2)
+            .max()
+            .unwrap_or_default();
         for (index, cause) in causes.into_iter().enumerate() {
             if index == 0 || cause.severity != Severity::Note {
                 out.push('\n');
             }
-            Block { out, indent, omit, layout, screen }.write(report, cause);
+            Block {
+                out,
+                indent,
+                omit,
+                layout,
+                screen,
+            }
+            .write(report, cause);
         }
     }
 }
@@ -67,7 +92,8 @@ impl Block<'_> {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let (word, prefix_style) = label(cause);
         let prefix = format!("{word:indent$}");
-        let is_brief = self.omit >= Omit::Explanations && (!cause.is_essential() || can_wait(cause, report));
+        let is_brief =
+            self.omit >= Omit::Explanations && (!cause.is_essential() || can_wait(cause, report));
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
         let message = if is_wide {
             with_code(cause)
@@ -76,32 +102,58 @@ impl Block<'_> {
         } else {
             cause.message.to_string()
         };
-        Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
-            .write(self.out, self.screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style,
+            body: &message,
+            body_style: PLAIN,
+            indent,
+        }
+        .write(self.out, self.screen);
         if is_brief {
             return;
         }
         for quote in &cause.quotes {
             let is_own = cause.subject.is_pod(&quote.pod) && cause.others.is_empty();
-            let pod = if is_own { String::new() } else { format!(" of {}", quote.pod) };
-            self.line("| ", &format!("{}{pod}: {}", quote.source, quote.text), PLAIN);
+            let pod = if is_own {
+                String::new()
+            } else {
+                format!(" of {}", quote.pod)
+            };
+            self.line(
+                "| ",
+                &format!("{}{pod}: {}", quote.source, quote.text),
+                PLAIN,
+            );
         }
         self.line("", &cause.why, DIM);
         // A run does not record what was there before it.
-        let link = if is_running_change(cause) { "meanwhile: " } else { "leads to: " };
+        let link = if is_running_change(cause) {
+            "meanwhile: "
+        } else {
+            "leads to: "
+        };
         let reference = cause.reference();
-        let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
+        let consequences = report
+            .findings
+            .iter()
+            .filter(|finding| finding.caused_by.contains(&reference));
         if is_wide {
             consequences.for_each(|finding| self.line(link, &with_code(finding), DIM));
         } else if self.omit < Omit::Consequences {
-            let others = consequences.filter(|finding| finding.message.summary() != cause.message.summary());
+            let others =
+                consequences.filter(|finding| finding.message.summary() != cause.message.summary());
             self.line(link, &summarise(others), DIM);
         }
         if let Some(next) = &cause.next {
             paragraph::command(self.out, indent, &next.to_string(), self.screen);
         }
         // A note needs no action.
-        for option in cause.options.iter().filter(|_| is_wide || cause.severity != Severity::Note) {
+        for option in cause
+            .options
+            .iter()
+            .filter(|_| is_wide || cause.severity != Severity::Note)
+        {
             self.line("- ", &option.action, PLAIN);
             if let Some(command) = &option.command {
                 paragraph::command(self.out, indent + 2, &command.to_string(), self.screen);
@@ -113,13 +165,20 @@ impl Block<'_> {
         if !body.is_empty() {
             let prefix = " ".repeat(self.indent) + label;
             let indent = self.indent + label.len().min(2);
-            Paragraph { prefix: &prefix, prefix_style: body_style, body, body_style, indent }
-                .write(self.out, self.screen);
+            Paragraph {
+                prefix: &prefix,
+                prefix_style: body_style,
+                body,
+                body_style,
+                indent,
+            }
+            .write(self.out, self.screen);
         }
     }
 }
 
-/// Lists consequences without their evidence, and only the first of each kind. Unknown roles and pinned volumes are already shown.
+/// Lists consequences without their evidence, and only the first of each kind. Unknown roles and
+/// pinned volumes are already shown.
 fn summarise<'f>(consequences: impl Iterator<Item = &'f MergedFinding>) -> String {
     let consequences: Vec<&MergedFinding> = consequences
         .filter(|finding| {
@@ -131,5 +190,9 @@ fn summarise<'f>(consequences: impl Iterator<Item = &'f MergedFinding>) -> Strin
         0 => kind[0].message.summary(),
         more => format!("{} (and {more} more)", kind[0].message.summary()),
     };
-    consequences.chunk_by(|one, other| one.code == other.code).map(describe).collect::<Vec<_>>().join("; ")
+    consequences
+        .chunk_by(|one, other| one.code == other.code)
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join("; ")
 }

@@ -17,12 +17,24 @@ pub(super) fn write_headline(out: &mut String, report: &Report, omit: Omit, scre
         // The cause follows on the same screen.
         verdict = report.head.verdict.alarm.clone().or(verdict);
     }
-    let line = verdict.as_ref().map_or_else(|| state.clone(), |verdict| format!("{state}; {verdict}"));
+    let line = verdict
+        .as_ref()
+        .map_or_else(|| state.clone(), |verdict| format!("{state}; {verdict}"));
     let mut write = |prefix, body: &str| {
-        Paragraph { prefix, prefix_style: PLAIN, body, body_style: HEADLINE, indent: 2 }.write(out, screen);
+        Paragraph {
+            prefix,
+            prefix_style: PLAIN,
+            body,
+            body_style: HEADLINE,
+            indent: 2,
+        }
+        .write(out, screen);
     };
     // A healthy database has two statements, which are read more easily on a line each.
-    match verdict.as_ref().filter(|_| report.is_healthy() && screen.width.is_some_and(|width| line.len() > width)) {
+    match verdict
+        .as_ref()
+        .filter(|_| report.is_healthy() && screen.width.is_some_and(|width| line.len() > width))
+    {
         Some(safe) => {
             write("", &state);
             write("  ", safe);
@@ -31,30 +43,64 @@ pub(super) fn write_headline(out: &mut String, report: &Report, omit: Omit, scre
     }
 }
 
-pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], omit: Omit, screen: &Screen) {
-    let mut lines = vec![("engine", describe_engine(report)), ("commits", commits(&report.head))];
-    lines.extend(std::iter::once("clients").chain(std::iter::repeat("")).zip(report.head.poolers.clone()));
+pub(super) fn write_details(
+    out: &mut String,
+    report: &Report,
+    sets: &[Report],
+    omit: Omit,
+    screen: &Screen,
+) {
+    let mut lines = vec![
+        ("engine", describe_engine(report)),
+        ("commits", commits(&report.head)),
+    ];
+    lines.extend(
+        std::iter::once("clients")
+            .chain(std::iter::repeat(""))
+            .zip(report.head.poolers.clone()),
+    );
     if omit >= Omit::Details {
         lines.retain(|_| omit < Omit::Notes);
     } else if let Some(database) = &report.head.database {
         let names: Vec<&str> = sets.iter().map(|set| set.head.name.as_str()).collect();
-        lines.push(("members", format!("in StatefulSets {} ({})", phrase::list(&names), database.grouped_by)));
+        lines.push((
+            "members",
+            format!(
+                "in StatefulSets {} ({})",
+                phrase::list(&names),
+                database.grouped_by
+            ),
+        ));
         lines.extend(by_statefulset("storage", sets, storage));
         lines.push(("sessions", sessions(report)));
-        let unfinished =
-            |set: &Report| if set.head.rollout == Rollout::Complete { String::new() } else { rollout(set) };
+        let unfinished = |set: &Report| {
+            if set.head.rollout == Rollout::Complete {
+                String::new()
+            } else {
+                rollout(set)
+            }
+        };
         lines.extend(by_statefulset("rollout", sets, unfinished));
-        lines.extend(by_statefulset("managed", sets, |set| set.head.owner.as_ref().map(manager).unwrap_or_default()));
+        lines.extend(by_statefulset("managed", sets, |set| {
+            set.head.owner.as_ref().map(manager).unwrap_or_default()
+        }));
     } else {
         lines.extend([
             ("storage", storage(report)),
             ("network", describe_network(report)),
             ("sessions", sessions(report)),
             ("rollout", rollout(report)),
-            ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
+            (
+                "managed",
+                report.head.owner.as_ref().map(owner).unwrap_or_default(),
+            ),
         ]);
     }
-    lines.extend(report.is_healthy().then(|| ("unchecked", report.head.unchecked.join(", "))));
+    lines.extend(
+        report
+            .is_healthy()
+            .then(|| ("unchecked", report.head.unchecked.join(", "))),
+    );
     lines.extend(
         report
             .first_problem()
@@ -63,11 +109,19 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
     );
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
-        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
+        Paragraph {
+            prefix: &prefix,
+            prefix_style: DIM,
+            body,
+            body_style: PLAIN,
+            indent: INDENT,
+        }
+        .write(out, screen);
     }
 }
 
-/// One line if the text is the same for all StatefulSets, otherwise one for each text, with its StatefulSets.
+/// One line if the text is the same for all StatefulSets, otherwise one for each text, with its
+/// StatefulSets.
 fn by_statefulset(
     label: &'static str,
     sets: &[Report],
@@ -88,13 +142,20 @@ fn by_statefulset(
         .iter()
         .filter(|(text, _)| !text.is_empty())
         .map(|(text, names)| format!("{}: {text}", phrase::list(names)));
-    std::iter::once(label).chain(std::iter::repeat("")).zip(lines).collect()
+    std::iter::once(label)
+        .chain(std::iter::repeat(""))
+        .zip(lines)
+        .collect()
 }
 
 /// The first statement of the headline, with the name of the database, and the second one.
 fn headline(report: &Report) -> (String, Option<String>) {
     let head = &report.head;
-    let location = if head.namespace.is_empty() { String::new() } else { format!(" in {}", head.namespace) };
+    let location = if head.namespace.is_empty() {
+        String::new()
+    } else {
+        format!(" in {}", head.namespace)
+    };
     let ready = match head.replicas {
         // The verdict is "scaled to 0" then.
         0 => None,
@@ -105,11 +166,16 @@ fn headline(report: &Report) -> (String, Option<String>) {
     let verdict = match (report.first_problem(), &head.verdict.alarm) {
         // The alarm already names these.
         (Some(cause), Some(alarm))
-            if matches!(cause.code, Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting) =>
+            if matches!(
+                cause.code,
+                Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting
+            ) =>
         {
             alarm.clone()
         }
-        (Some(cause), _) => head.verdict.with_alarm(&cause.message_after(&subject).summary()),
+        (Some(cause), _) => head
+            .verdict
+            .with_alarm(&cause.message_after(&subject).summary()),
         (None, _) if findings::running_change(report).is_some() => "a change is running".to_owned(),
         (None, _) => head.verdict.to_string(),
     };
@@ -120,13 +186,19 @@ fn headline(report: &Report) -> (String, Option<String>) {
 }
 
 fn standby_leader(report: &Report) -> Option<&str> {
-    let leader = report.rows.iter().find(|row| row.role == Known::Value(Role::StandbyLeader))?;
+    let leader = report
+        .rows
+        .iter()
+        .find(|row| row.role == Known::Value(Role::StandbyLeader))?;
     Some(leader.pod.as_str())
 }
 
 fn describe_engine(report: &Report) -> String {
     let head = &report.head;
-    let version = head.version.value().map_or_else(String::new, |version| format!(" {version}"));
+    let version = head
+        .version
+        .value()
+        .map_or_else(String::new, |version| format!(" {version}"));
     let engine = format!("{}{version} ({})", head.engine.title, head.engine.by);
     if !knows_engine(report) && head.primaries.value().is_none() && head.replicas > 0 {
         return format!("{engine}: roles, lag and sessions are unknown");
@@ -140,7 +212,11 @@ fn describe_engine(report: &Report) -> String {
         Known::Value(_) if is_peer_cluster(&report.rows) => {}
         Known::Value(pods) => {
             let names: Vec<&str> = pods.iter().map(PodName::as_str).collect();
-            let noun = if names.len() == 1 { "primary" } else { "primaries" };
+            let noun = if names.len() == 1 {
+                "primary"
+            } else {
+                "primaries"
+            };
             parts.push(format!("{noun} {}", phrase::list(&names)));
         }
         Known::Unknown(_) if head.replicas == 0 => {}
@@ -152,7 +228,9 @@ fn describe_engine(report: &Report) -> String {
 }
 
 fn commits(head: &Head) -> String {
-    let Some(rule) = &head.sync else { return String::new() };
+    let Some(rule) = &head.sync else {
+        return String::new();
+    };
     let replicas = phrase::count(rule.wanted, "replica");
     let confirming = match &rule.confirming {
         Known::Value(1) => "1 confirms".to_owned(),
@@ -165,7 +243,10 @@ fn commits(head: &Head) -> String {
 fn storage(report: &Report) -> String {
     let head = &report.head;
     let claims: Vec<_> = report.rows.iter().flat_map(|row| &row.claims).collect();
-    if report.rows.iter().any(|row| row.restarts.is_some()) && claims.is_empty() && head.classes.is_empty() {
+    if report.rows.iter().any(|row| row.restarts.is_some())
+        && claims.is_empty()
+        && head.classes.is_empty()
+    {
         return "no PVCs: data is deleted with the pods".to_owned();
     }
     let mut parts = Vec::new();
@@ -175,14 +256,22 @@ fn storage(report: &Report) -> String {
     match &head.pinned_to_nodes {
         Known::Value(true) => parts.push("pinned to nodes".to_owned()),
         Known::Value(false) => {}
-        Known::Unknown(why) => parts.push(format!("unknown whether volumes are pinned to nodes: {why}")),
+        Known::Unknown(why) => parts.push(format!(
+            "unknown whether volumes are pinned to nodes: {why}"
+        )),
     }
     let location = parts.join(", ");
     let retention = match (head.when_scaled.as_str(), head.when_deleted.as_str()) {
         ("Retain", "Retain") => "PVCs kept on scale-down and deletion".to_owned(),
-        ("Delete", "Delete") => "PVCs are DELETED on scale-down and when the StatefulSet is deleted".to_owned(),
-        ("Delete", _) => "PVCs are DELETED on scale-down, kept when the StatefulSet is deleted".to_owned(),
-        (_, "Delete") => "PVCs are kept on scale-down, DELETED when the StatefulSet is deleted".to_owned(),
+        ("Delete", "Delete") => {
+            "PVCs are DELETED on scale-down and when the StatefulSet is deleted".to_owned()
+        }
+        ("Delete", _) => {
+            "PVCs are DELETED on scale-down, kept when the StatefulSet is deleted".to_owned()
+        }
+        (_, "Delete") => {
+            "PVCs are kept on scale-down, DELETED when the StatefulSet is deleted".to_owned()
+        }
         (scaled, deleted) => format!("PVCs: {scaled} on scale-down, {deleted} on deletion"),
     };
     let shared = claims.iter().any(|claim| {
@@ -201,17 +290,25 @@ fn storage(report: &Report) -> String {
 
 fn describe_network(report: &Report) -> String {
     let head = &report.head;
-    let last = head.first_ordinal.saturating_add(head.replicas.saturating_sub(1));
+    let last = head
+        .first_ordinal
+        .saturating_add(head.replicas.saturating_sub(1));
     let ordinals = match head.replicas {
         0 => "no ordinals".to_owned(),
         1 => format!("ordinal {last}"),
         _ => format!("ordinals {}-{last}", head.first_ordinal),
     };
-    let parallel = if head.pod_management == "Parallel" { " (Parallel)" } else { "" };
+    let parallel = if head.pod_management == "Parallel" {
+        " (Parallel)"
+    } else {
+        ""
+    };
     let service = match (head.service.name.as_str(), &head.service.resolved_names) {
         ("", _) => "no governing Service".to_owned(),
         (name, _) if head.replicas == 0 => format!("service/{name}"),
-        (name, Known::Value(names)) => format!("service/{name}: {names}/{} names resolve", head.replicas),
+        (name, Known::Value(names)) => {
+            format!("service/{name}: {names}/{} names resolve", head.replicas)
+        }
         (name, Known::Unknown(why)) => format!("service/{name}: names unknown: {why}"),
     };
     format!("{ordinals}{parallel}, {service}")
@@ -222,7 +319,9 @@ fn sessions(report: &Report) -> String {
     match &head.sessions {
         Known::Value(sessions) => cells::describe_sessions(*sessions),
         // The line about the engine has the same reason.
-        Known::Unknown(why) if head.primaries.why() == Some(why) || !knows_engine(report) => String::new(),
+        Known::Unknown(why) if head.primaries.why() == Some(why) || !knows_engine(report) => {
+            String::new()
+        }
         Known::Unknown(_) if head.replicas == 0 => String::new(),
         Known::Unknown(why) => format!("unknown: {why}"),
     }
@@ -245,7 +344,10 @@ fn rollout(report: &Report) -> String {
                 format!("{}, the other pods wait to be deleted", progress(updated))
             }
         });
-        let revision = head.update_revision.strip_prefix(head.name.as_str()).unwrap_or(&head.update_revision);
+        let revision = head
+            .update_revision
+            .strip_prefix(head.name.as_str())
+            .unwrap_or(&head.update_revision);
         if let Some(state) = parts.last_mut().filter(|_| !revision.is_empty()) {
             *state = format!("revision {} {state}", revision.trim_start_matches('-'));
         }
@@ -254,19 +356,39 @@ fn rollout(report: &Report) -> String {
         parts.push(head.update_strategy.clone());
     }
     if !matches!(head.rollout, Rollout::Partitioned { .. }) {
-        parts.extend(head.partition.filter(|partition| *partition > 0).map(|at| format!("partition {at}")));
+        parts.extend(
+            head.partition
+                .filter(|partition| *partition > 0)
+                .map(|at| format!("partition {at}")),
+        );
     }
     // Omit the default, 1.
-    parts.extend(head.max_unavailable.as_ref().filter(|max| *max != "1").map(|max| format!("maxUnavailable {max}")));
-    [parts.join(", "), describe_pdbs(report)].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
+    parts.extend(
+        head.max_unavailable
+            .as_ref()
+            .filter(|max| *max != "1")
+            .map(|max| format!("maxUnavailable {max}")),
+    );
+    [parts.join(", "), describe_pdbs(report)]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 fn describe_pdbs(report: &Report) -> String {
     match &report.head.pdbs {
         Known::Unknown(why) => format!("PDBs unknown: {why}"),
         Known::Value(pdbs) if pdbs.is_empty() => {
-            let reported = report.findings.iter().any(|finding| finding.code == Code::PdbMissing);
-            if reported || report.head.replicas == 0 { String::new() } else { "no PDB".to_owned() }
+            let reported = report
+                .findings
+                .iter()
+                .any(|finding| finding.code == Code::PdbMissing);
+            if reported || report.head.replicas == 0 {
+                String::new()
+            } else {
+                "no PDB".to_owned()
+            }
         }
         Known::Value(pdbs) => pdbs.iter().map(describe_pdb).collect::<Vec<_>>().join(", "),
     }
@@ -275,16 +397,26 @@ fn describe_pdbs(report: &Report) -> String {
 fn describe_pdb(pdb: &PdbSummary) -> String {
     match pdb.disruptions_allowed {
         0 => format!("pdb/{} allows no disruption", pdb.name),
-        allowed => format!("pdb/{} allows {}", pdb.name, phrase::count(allowed, "disruption")),
+        allowed => format!(
+            "pdb/{} allows {}",
+            pdb.name,
+            phrase::count(allowed, "disruption")
+        ),
     }
 }
 
 fn manager(owner: &Owner) -> String {
-    let reverts = if owner.reverts { ", which reverts changes" } else { "" };
+    let reverts = if owner.reverts {
+        ", which reverts changes"
+    } else {
+        ""
+    };
     format!("by {} ({}){reverts}", owner.title, owner.by)
 }
 
 fn owner(owner: &Owner) -> String {
-    let instead = owner.instead.as_ref().map_or_else(String::new, |instead| format!("; to scale it, change {instead}"));
+    let instead = owner.instead.as_ref().map_or_else(String::new, |instead| {
+        format!("; to scale it, change {instead}")
+    });
     manager(owner) + &instead
 }

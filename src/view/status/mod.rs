@@ -1,4 +1,5 @@
-//! The screen of one database: verdict, details, table, notes, and last the causes with what to type.
+//! The screen of one database: verdict, details, table, notes, and last the causes with what to
+//! type.
 
 mod cells;
 mod findings;
@@ -18,7 +19,8 @@ use notes::Notes;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Omit {
     Nothing,
-    /// The lines about storage, network and rollout; with a problem, also why a pod is not safe to stop.
+    /// The lines about storage, network and rollout; with a problem, also why a pod is not safe to
+    /// stop.
     Details,
     /// The evidence and the commands of notes, and the table of orphaned PVCs.
     Explanations,
@@ -39,17 +41,39 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
         return out;
     }
     // If the table does not fit, the user scrolls anyway.
-    let size =
-        screen.width.zip(screen.height).filter(|(_, rows)| layout.width == Width::Default && report.rows.len() < *rows);
+    let size = screen
+        .width
+        .zip(screen.height)
+        .filter(|(_, rows)| layout.width == Width::Default && report.rows.len() < *rows);
     let fits = |omit: &Omit| {
         size.is_none_or(|(columns, rows)| {
-            let plain = draw(report, sets, *omit, layout, &Screen { colour: false, ..*screen });
+            let plain = draw(
+                report,
+                sets,
+                *omit,
+                layout,
+                &Screen {
+                    colour: false,
+                    ..*screen
+                },
+            );
             // The prompt takes a row.
-            plain.lines().map(|line| text::rows(line, columns)).sum::<usize>() < rows
+            plain
+                .lines()
+                .map(|line| text::rows(line, columns))
+                .sum::<usize>()
+                < rows
         })
     };
-    let omit =
-        [Omit::Nothing, Omit::Details, Omit::Explanations, Omit::Notes, Omit::Consequences].into_iter().find(fits);
+    let omit = [
+        Omit::Nothing,
+        Omit::Details,
+        Omit::Explanations,
+        Omit::Notes,
+        Omit::Consequences,
+    ]
+    .into_iter()
+    .find(fits);
     draw(report, sets, omit.unwrap_or(Omit::Risks), layout, screen)
 }
 
@@ -57,7 +81,13 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
 pub fn render_state(sets: &[Report], screen: &Screen) -> String {
     let (report, mut out) = (&*Report::of_database(sets), "\n".to_owned());
     head::write_headline(&mut out, report, Omit::Nothing, screen);
-    rows::write(&mut out, report, &Notes::default(), Layout::default(), screen);
+    rows::write(
+        &mut out,
+        report,
+        &Notes::default(),
+        Layout::default(),
+        screen,
+    );
     out
 }
 
@@ -66,12 +96,23 @@ fn draw(report: &Report, sets: &[Report], omit: Omit, layout: Layout, screen: &S
     // During an outage or a change, nobody asks which pod is safe to stop.
     let is_calm = report.first_problem().is_none() && findings::running_change(report).is_none();
     let has_footnotes = omit < if is_calm { Omit::Notes } else { Omit::Details };
-    let notes = if has_footnotes { Notes::of(report) } else { Notes::default() };
+    let notes = if has_footnotes {
+        Notes::of(report)
+    } else {
+        Notes::default()
+    };
     head::write_headline(&mut out, report, omit, screen);
     head::write_details(&mut out, report, sets, omit, screen);
     if omit > Omit::Nothing {
         let body = "shortened to fit; -o wide shows everything";
-        Paragraph { prefix: "  ", prefix_style: DIM, body, body_style: DIM, indent: 2 }.write(&mut out, screen);
+        Paragraph {
+            prefix: "  ",
+            prefix_style: DIM,
+            body,
+            body_style: DIM,
+            indent: 2,
+        }
+        .write(&mut out, screen);
     }
     if !report.rows.is_empty() {
         out.push('\n');

@@ -24,10 +24,21 @@ struct Note<'a> {
 impl<'a> Notes<'a> {
     /// Collects the reasons of all rows, in reading order.
     pub(super) fn of(report: &'a Report) -> Self {
-        let explained = report.findings.iter().flat_map(|one| one.others.iter().chain([&one.subject])).collect();
-        let mut gathered = Self { notes: Vec::new(), explained };
+        let explained = report
+            .findings
+            .iter()
+            .flat_map(|one| one.others.iter().chain([&one.subject]))
+            .collect();
+        let mut gathered = Self {
+            notes: Vec::new(),
+            explained,
+        };
         for row in &report.rows {
-            for note in gathered.state_note(row).into_iter().chain(blocker_notes(row)) {
+            for note in gathered
+                .state_note(row)
+                .into_iter()
+                .chain(blocker_notes(row))
+            {
                 if !gathered.notes.contains(&note) {
                     gathered.notes.push(note);
                 }
@@ -48,22 +59,33 @@ impl<'a> Notes<'a> {
 
     fn state_note(&self, row: &'a Row) -> Option<Note<'a>> {
         let why = match &row.state {
-            PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => {
-                why.as_str()
-            }
+            PodState::NotReady(why)
+            | PodState::Pending(why)
+            | PodState::Failed(why)
+            | PodState::Unknown(why) => why.as_str(),
             PodState::Ready | PodState::Terminating | PodState::Missing => "",
         };
-        let explained = why.is_empty() || self.explained.iter().any(|subject| subject.is_pod(&row.pod));
+        let explained = why.is_empty()
+            || self
+                .explained
+                .iter()
+                .any(|subject| subject.is_pod(&row.pod));
         (!explained).then_some(Note { why, next: None })
     }
 
     fn marker(&self, notes: impl Iterator<Item = Note<'a>>) -> String {
-        let mut numbers: Vec<usize> =
-            notes.filter_map(|note| self.notes.iter().position(|known| *known == note)).map(|at| at + 1).collect();
+        let mut numbers: Vec<usize> = notes
+            .filter_map(|note| self.notes.iter().position(|known| *known == note))
+            .map(|at| at + 1)
+            .collect();
         numbers.sort_unstable();
         numbers.dedup();
         let numbers: Vec<String> = numbers.iter().map(usize::to_string).collect();
-        if numbers.is_empty() { String::new() } else { format!(" ({})", numbers.join(",")) }
+        if numbers.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", numbers.join(","))
+        }
     }
 
     pub(super) fn write(&self, out: &mut String, layout: Layout, screen: &Screen) {
@@ -73,8 +95,14 @@ impl<'a> Notes<'a> {
         for (at, note) in self.notes.iter().enumerate() {
             let prefix = format!("({}) ", at + 1);
             let indent = text::width(&prefix);
-            Paragraph { prefix: &prefix, prefix_style: DIM, body: note.why, body_style: PLAIN, indent }
-                .write(out, screen);
+            Paragraph {
+                prefix: &prefix,
+                prefix_style: DIM,
+                body: note.why,
+                body_style: PLAIN,
+                indent,
+            }
+            .write(out, screen);
             // Below a healthy database, a command reads as advice.
             if let Some(next) = note.next.filter(|_| layout.width == Width::Wide) {
                 paragraph::command(out, indent, next, screen);
@@ -88,5 +116,8 @@ fn blocker_notes(row: &Row) -> impl Iterator<Item = Note<'_>> {
         Safe::Yes => [].as_slice(),
         Safe::No(blockers) | Safe::Unknown(blockers) => blockers.as_slice(),
     };
-    blockers.iter().map(|blocker| Note { why: &blocker.measured, next: blocker.next.as_deref() })
+    blockers.iter().map(|blocker| Note {
+        why: &blocker.measured,
+        next: blocker.next.as_deref(),
+    })
 }

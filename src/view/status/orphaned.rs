@@ -20,18 +20,30 @@ pub(super) fn write(out: &mut String, report: &Report, layout: Layout, screen: &
         column("ORPHANED PVC", 0, |orphan| cells::claim(&orphan.claim, 0)),
         column("USED", 3, |orphan| cells::used(&orphan.claim)),
         column("SIZE", 2, |orphan| cells::size(&orphan.claim)),
-        column("NODE", 1, |orphan| cells::or_none(orphan.node.as_ref().map(NodeName::as_str))),
+        column("NODE", 1, |orphan| {
+            cells::or_none(orphan.node.as_ref().map(NodeName::as_str))
+        }),
     ];
     if layout.width == Width::Wide {
         columns.extend([
-            column("CLASS", 0, |orphan| cells::or_none(orphan.claim.class.as_deref())),
-            column("ACCESS", 0, |orphan| cells::or_none(Some(orphan.claim.access_modes.as_str()))),
-            column("RECLAIM", 0, |orphan| cells::or_none(orphan.claim.reclaim_policy.as_deref())),
+            column("CLASS", 0, |orphan| {
+                cells::or_none(orphan.claim.class.as_deref())
+            }),
+            column("ACCESS", 0, |orphan| {
+                cells::or_none(Some(orphan.claim.access_modes.as_str()))
+            }),
+            column("RECLAIM", 0, |orphan| {
+                cells::or_none(orphan.claim.reclaim_policy.as_deref())
+            }),
         ]);
     }
     columns.extend([
-        column("PV", 4, |orphan| cells::or_none(orphan.claim.volume.as_ref().map(VolumeName::as_str))),
-        column("USED BY", 1, |orphan| cells::or_none(orphan.used_by.as_ref().map(PodName::as_str))),
+        column("PV", 4, |orphan| {
+            cells::or_none(orphan.claim.volume.as_ref().map(VolumeName::as_str))
+        }),
+        column("USED BY", 1, |orphan| {
+            cells::or_none(orphan.used_by.as_ref().map(PodName::as_str))
+        }),
     ]);
     columns.retain(Column::is_filled);
     if layout == Layout::default() && screen.width.is_none() {

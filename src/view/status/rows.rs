@@ -20,15 +20,27 @@ struct Line<'a> {
     is_continuation: bool,
 }
 
-pub(super) fn write(out: &mut String, report: &Report, notes: &Notes, layout: Layout, screen: &Screen) {
+pub(super) fn write(
+    out: &mut String,
+    report: &Report,
+    notes: &Notes,
+    layout: Layout,
+    screen: &Screen,
+) {
     let lines = lines(&report.rows, layout.width);
-    let builder = ColumnBuilder { report, notes, lines: &lines };
+    let builder = ColumnBuilder {
+        report,
+        notes,
+        lines: &lines,
+    };
     let mut columns = match layout.width {
         Width::Default => builder.default_columns(),
         Width::Wide => builder.wide_columns(),
     };
     // Scripts count columns: without headers, the columns must always be the same.
-    let max_width = layout.available_width(screen).filter(|_| !layout.no_headers);
+    let max_width = layout
+        .available_width(screen)
+        .filter(|_| !layout.no_headers);
     if !layout.no_headers {
         columns.retain(|column| column.rank == 0 || column.is_filled());
     }
@@ -47,10 +59,24 @@ fn lines(rows: &[Row], width: Width) -> Vec<Line<'_>> {
     let mut lines = Vec::with_capacity(rows.len());
     for row in rows {
         let further = row.claims.iter().skip(1);
-        let more = if width == Width::Default { further.len() } else { 0 };
-        lines.push(Line { row, claim: shown_claim(row, width), more, is_continuation: false });
+        let more = if width == Width::Default {
+            further.len()
+        } else {
+            0
+        };
+        lines.push(Line {
+            row,
+            claim: shown_claim(row, width),
+            more,
+            is_continuation: false,
+        });
         if width == Width::Wide {
-            lines.extend(further.map(|claim| Line { row, claim: Some(claim), more: 0, is_continuation: true }));
+            lines.extend(further.map(|claim| Line {
+                row,
+                claim: Some(claim),
+                more: 0,
+                is_continuation: true,
+            }));
         }
     }
     lines
@@ -58,7 +84,10 @@ fn lines(rows: &[Row], width: Width) -> Vec<Line<'_>> {
 
 /// The PVC to show for an ordinal: the first that is not bound, else the first.
 fn shown_claim(row: &Row, width: Width) -> Option<&RowClaim> {
-    let unbound = row.claims.iter().find(|claim| claim.phase != "Bound" && width == Width::Default);
+    let unbound = row
+        .claims
+        .iter()
+        .find(|claim| claim.phase != "Bound" && width == Width::Default);
     unbound.or(row.claims.first())
 }
 
@@ -71,14 +100,36 @@ struct ColumnBuilder<'a> {
 impl<'a> ColumnBuilder<'a> {
     /// A column with values of the ordinal.
     fn row_column(&self, title: &'static str, rank: u8, cell: impl Fn(&'a Row) -> Cell) -> Column {
-        let cells = self.lines.iter().map(|line| if line.is_continuation { Cell::blank() } else { cell(line.row) });
-        Column { title, rank, cells: cells.collect() }
+        let cells = self.lines.iter().map(|line| {
+            if line.is_continuation {
+                Cell::blank()
+            } else {
+                cell(line.row)
+            }
+        });
+        Column {
+            title,
+            rank,
+            cells: cells.collect(),
+        }
     }
 
     /// A column with values of a PVC.
-    fn claim_column(&self, title: &'static str, rank: u8, cell: impl Fn(&RowClaim) -> Cell) -> Column {
-        let cells = self.lines.iter().map(|line| line.claim.map_or_else(Cell::none, &cell));
-        Column { title, rank, cells: cells.collect() }
+    fn claim_column(
+        &self,
+        title: &'static str,
+        rank: u8,
+        cell: impl Fn(&RowClaim) -> Cell,
+    ) -> Column {
+        let cells = self
+            .lines
+            .iter()
+            .map(|line| line.claim.map_or_else(Cell::none, &cell));
+        Column {
+            title,
+            rank,
+            cells: cells.collect(),
+        }
     }
 
     fn default_columns(&self) -> Vec<Column> {
@@ -112,8 +163,12 @@ impl<'a> ColumnBuilder<'a> {
             self.sessions(cells::sessions_wide),
             self.claim(),
             self.claim_column("CLASS", 1, |claim| cells::or_none(claim.class.as_deref())),
-            self.claim_column("ACCESS", 1, |claim| cells::or_none(Some(&claim.access_modes))),
-            self.claim_column("RECLAIM", 1, |claim| cells::or_none(claim.reclaim_policy.as_deref())),
+            self.claim_column("ACCESS", 1, |claim| {
+                cells::or_none(Some(&claim.access_modes))
+            }),
+            self.claim_column("RECLAIM", 1, |claim| {
+                cells::or_none(claim.reclaim_policy.as_deref())
+            }),
             self.claim_column("USED", 8, cells::used_in_bytes),
             self.claim_column("SIZE", OPTIONAL_RANK, cells::size),
             self.volume(),
@@ -123,7 +178,8 @@ impl<'a> ColumnBuilder<'a> {
             self.row_column("DNS", 1, |row| cells::or_none(row.dns.as_deref())),
             self.row_column("REVISION", 1, |row| cells::or_none(row.revision.as_deref())),
             self.row_column("RESTARTS", 1, |row| {
-                row.restarts.map_or_else(Cell::none, |count| Cell::new(count.to_string()))
+                row.restarts
+                    .map_or_else(Cell::none, |count| Cell::new(count.to_string()))
             }),
             self.safe(),
         ]);
@@ -133,12 +189,16 @@ impl<'a> ColumnBuilder<'a> {
     fn pod_columns(&self) -> Vec<Column> {
         vec![
             self.row_column("POD", 0, |row| Cell::new(row.pod.as_str())),
-            self.row_column("READY", 0, |row| cells::ready(row, &self.notes.state_marker(row))),
+            self.row_column("READY", 0, |row| {
+                cells::ready(row, &self.notes.state_marker(row))
+            }),
         ]
     }
 
     fn safe(&self) -> Column {
-        self.row_column("SAFE", 0, |row| cells::safe(row, &self.notes.safe_marker(row)))
+        self.row_column("SAFE", 0, |row| {
+            cells::safe(row, &self.notes.safe_marker(row))
+        })
     }
 
     fn role(&self) -> Column {
@@ -161,20 +221,36 @@ impl<'a> ColumnBuilder<'a> {
         })
     }
 
-    /// A PVC's name follows from the pod's name. Its column is more important only if a PVC is not bound.
+    /// A PVC's name follows from the pod's name. Its column is more important only if a PVC is not
+    /// bound.
     fn claim(&self) -> Column {
-        let unbound = self.report.rows.iter().flat_map(|row| &row.claims).any(|claim| claim.phase != "Bound");
-        let cells =
-            self.lines.iter().map(|line| line.claim.map_or_else(Cell::none, |claim| cells::claim(claim, line.more)));
-        Column { title: "PVC", rank: if unbound { 3 } else { 6 }, cells: cells.collect() }
+        let unbound = self
+            .report
+            .rows
+            .iter()
+            .flat_map(|row| &row.claims)
+            .any(|claim| claim.phase != "Bound");
+        let cells = self.lines.iter().map(|line| {
+            line.claim
+                .map_or_else(Cell::none, |claim| cells::claim(claim, line.more))
+        });
+        Column {
+            title: "PVC",
+            rank: if unbound { 3 } else { 6 },
+            cells: cells.collect(),
+        }
     }
 
     fn node(&self) -> Column {
-        self.row_column("NODE", 5, |row| cells::or_none(row.node.as_ref().map(NodeName::as_str)))
+        self.row_column("NODE", 5, |row| {
+            cells::or_none(row.node.as_ref().map(NodeName::as_str))
+        })
     }
 
     fn zone(&self) -> Column {
-        self.row_column("ZONE", OPTIONAL_RANK + 1, |row| cells::or_none(row.zone.as_deref()))
+        self.row_column("ZONE", OPTIONAL_RANK + 1, |row| {
+            cells::or_none(row.zone.as_deref())
+        })
     }
 
     fn volume(&self) -> Column {

@@ -20,7 +20,11 @@ pub(crate) struct Home {
 
 impl Home {
     pub(crate) fn new() -> Self {
-        Self { directory: TempDir::new().unwrap(), environment: Vec::new(), hidden: Vec::new() }
+        Self {
+            directory: TempDir::new().unwrap(),
+            environment: Vec::new(),
+            hidden: Vec::new(),
+        }
     }
 
     /// A home directory with a kubeconfig for this server.
@@ -28,7 +32,10 @@ impl Home {
         let mut home = Self::new();
         home.kubeconfig(&kubeconfig(server, "{}"));
         // Reading all certificates of the system would take a third of a short run.
-        home.set("SSL_CERT_FILE", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/support/ca.pem"));
+        home.set(
+            "SSL_CERT_FILE",
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/support/ca.pem"),
+        );
         home.hide(server, "SERVER");
         home
     }
@@ -67,8 +74,18 @@ impl Home {
 
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
-        command.env_clear().env("HOME", self.directory.path()).current_dir(self.directory.path()).stdin(Stdio::null());
-        command.env("PATH", format!("{}:/usr/local/bin:/usr/bin:/bin", self.path("bin").display()));
+        command
+            .env_clear()
+            .env("HOME", self.directory.path())
+            .current_dir(self.directory.path())
+            .stdin(Stdio::null());
+        command.env(
+            "PATH",
+            format!(
+                "{}:/usr/local/bin:/usr/bin:/bin",
+                self.path("bin").display()
+            ),
+        );
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         command
     }
@@ -80,11 +97,18 @@ impl Home {
     pub(crate) fn finish(&self, command: &mut Command) -> Outcome {
         let start = Instant::now();
         let output = command.output().unwrap();
-        Outcome { output, took: start.elapsed(), hidden: self.replacements() }
+        Outcome {
+            output,
+            took: start.elapsed(),
+            hidden: self.replacements(),
+        }
     }
 
     fn replacements(&self) -> Vec<(String, String)> {
-        let home = (self.directory.path().display().to_string(), "HOME".to_owned());
+        let home = (
+            self.directory.path().display().to_string(),
+            "HOME".to_owned(),
+        );
         self.hidden.iter().cloned().chain([home]).collect()
     }
 }
@@ -112,7 +136,9 @@ impl Outcome {
 
     fn shown(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(bytes).into_owned();
-        self.hidden.iter().fold(text, |text, (what, by)| text.replace(what, by))
+        self.hidden
+            .iter()
+            .fold(text, |text, (what, by)| text.replace(what, by))
     }
 
     /// Exit code and output, for a snapshot.
@@ -149,6 +175,10 @@ users:
 /// Finds a program that a test requires.
 pub(crate) fn require_program(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file());
-    found.unwrap_or_else(|| panic!("{name} is not installed; a test that uses it has `#[ignore = \"needs {name}\"]`"))
+    let found = std::env::split_paths(&path)
+        .map(|directory| directory.join(name))
+        .find(|file| file.is_file());
+    found.unwrap_or_else(|| {
+        panic!("{name} is not installed; a test that uses it has `#[ignore = \"needs {name}\"]`")
+    })
 }

@@ -1,12 +1,13 @@
 //! Sample reports.
 
 use kubectl_stateful::analyze::facts::{
-    Assessment, Head, OrphanedClaim, Owner, PdbSummary, PodState, Rollout, Row, RowClaim, Safe, ServiceSummary,
+    Assessment, Head, OrphanedClaim, Owner, PdbSummary, PodState, Rollout, Row, RowClaim, Safe,
+    ServiceSummary,
 };
 use kubectl_stateful::analyze::report::{MergedFinding, Report};
 use kubectl_stateful::model::{
-    Call, Change, Code, Command, Finding, Known, Lag, NodeName, Objection, PodName, Recognised, Request, Role, Rule,
-    Sessions, Severity, Subject, SyncRule, SyncState, Verb,
+    Call, Change, Code, Command, Finding, Known, Lag, NodeName, Objection, PodName, Recognised,
+    Request, Role, Rule, Sessions, Severity, Subject, SyncRule, SyncState, Verb,
 };
 
 const GI: u64 = 1 << 30;
@@ -51,14 +52,22 @@ pub(crate) fn healthy() -> Report {
 /// The same StatefulSet after the node of its primary failed, with an orphaned PVC.
 pub(crate) fn broken() -> Report {
     let mut report = healthy();
-    let no_primary = || blocker(Rule::NoPrimary, "there is no primary: this may be the newest copy", None);
+    let no_primary = || {
+        blocker(
+            Rule::NoPrimary,
+            "there is no primary: this may be the newest copy",
+            None,
+        )
+    };
     report.head.ready = Some(2);
     report.head.primaries = Known::Value(Vec::new());
     report.head.sessions = Known::unknown("not reported by db-0");
     report.head.service.resolved_names = Known::Value(2);
     report.head.pdbs = Known::Value(vec![pdb(0)]);
-    report.head.verdict =
-        Assessment { alarm: Some("NO PRIMARY".into()), safe_to_stop: "no pod is safe to stop".into() };
+    report.head.verdict = Assessment {
+        alarm: Some("NO PRIMARY".into()),
+        safe_to_stop: "no pod is safe to stop".into(),
+    };
     report.rows[0] = Row {
         state: PodState::Terminating,
         role: Known::unknown("no response within 5s"),
@@ -67,17 +76,27 @@ pub(crate) fn broken() -> Report {
             used_bytes: Known::unknown("no response within 5s from the kubelet of node-1"),
             ..claim("data-db-0")
         }],
-        safe: Safe::No(vec![blocker(Rule::AlreadyDown, "it is already terminating", None), no_primary()]),
+        safe: Safe::No(vec![
+            blocker(Rule::AlreadyDown, "it is already terminating", None),
+            no_primary(),
+        ]),
         position: None,
         timeline: None,
         dns: None,
         ..row("db", 0)
     };
     for (at, bytes) in [(1, 0), (2, 2 << 20)] {
-        report.rows[at].lag = Some(Lag::new(Known::Value(bytes), Known::unknown("no primary to compare with")));
+        report.rows[at].lag = Some(Lag::new(
+            Known::Value(bytes),
+            Known::unknown("no primary to compare with"),
+        ));
         report.rows[at].safe = Safe::No(vec![
             no_primary(),
-            blocker(Rule::Pdb, "pdb/db allows no disruption (2 healthy, 2 required)", None),
+            blocker(
+                Rule::Pdb,
+                "pdb/db allows no disruption (2 healthy, 2 required)",
+                None,
+            ),
         ]);
     }
     report.orphaned_claims = vec![OrphanedClaim {
@@ -101,11 +120,24 @@ pub(crate) fn broken() -> Report {
     let set = Subject::Set("db".into());
     let findings = [
         node.clone(),
-        Finding::new(Severity::Warning, Code::ClaimsOrphaned, Subject::Claim("data-db-3".into()), "is orphaned")
-            .evidence("the StatefulSet has ordinals 0-2")
-            .why("db-3 would start with this old data after a scale-up")
-            .next(Command::change(&"shop".into(), Change::DeleteClaims(vec!["data-db-3".into()]))),
-        Finding::sentence(Severity::Note, Code::VolumesInOneZone, &set, "all volumes are in zone b"),
+        Finding::new(
+            Severity::Warning,
+            Code::ClaimsOrphaned,
+            Subject::Claim("data-db-3".into()),
+            "is orphaned",
+        )
+        .evidence("the StatefulSet has ordinals 0-2")
+        .why("db-3 would start with this old data after a scale-up")
+        .next(Command::change(
+            &"shop".into(),
+            Change::DeleteClaims(vec!["data-db-3".into()]),
+        )),
+        Finding::sentence(
+            Severity::Note,
+            Code::VolumesInOneZone,
+            &set,
+            "all volumes are in zone b",
+        ),
         Finding {
             caused_by: vec![node.reference()],
             ..Finding::new(Severity::Critical, Code::NoPrimary, &set, "has no primary")
@@ -119,8 +151,15 @@ pub(crate) fn broken() -> Report {
 /// A StatefulSet without a known engine, with three PVCs per ordinal, one of them unbound.
 pub(crate) fn generic() -> Report {
     let claims = |pod: &str, phase: &str| {
-        let logs = RowClaim { phase: phase.to_owned(), ..claim(&format!("logs-{pod}")) };
-        vec![claim(&format!("data-{pod}")), logs, claim(&format!("meta-{pod}"))]
+        let logs = RowClaim {
+            phase: phase.to_owned(),
+            ..claim(&format!("logs-{pod}"))
+        };
+        vec![
+            claim(&format!("data-{pod}")),
+            logs,
+            claim(&format!("meta-{pod}")),
+        ]
     };
     let unknown = |claims| Row {
         role: Known::unknown("no engine to query"),
@@ -137,17 +176,33 @@ pub(crate) fn generic() -> Report {
         .map(|(ordinal, phase)| {
             let named = row("queue", ordinal);
             let kept = unknown(claims(named.pod.as_str(), phase));
-            Row { ordinal, pod: named.pod, node: named.node, zone: named.zone, dns: named.dns, ip: named.ip, ..kept }
+            Row {
+                ordinal,
+                pod: named.pod,
+                node: named.node,
+                zone: named.zone,
+                dns: named.dns,
+                ip: named.ip,
+                ..kept
+            }
         })
         .collect();
     for row in &mut rows {
-        row.safe = Safe::Unknown(vec![blocker(Rule::RoleUnknown, "cluster role unknown (no engine to query)", None)]);
+        row.safe = Safe::Unknown(vec![blocker(
+            Rule::RoleUnknown,
+            "cluster role unknown (no engine to query)",
+            None,
+        )]);
     }
-    rows[2].state = PodState::Pending("pod has unbound immediate PersistentVolumeClaims".to_owned());
+    rows[2].state =
+        PodState::Pending("pod has unbound immediate PersistentVolumeClaims".to_owned());
     rows[2].node = None;
     rows[2].zone = None;
     rows[2].dns = None;
-    let mut head = head("queue", "unknown which pods are safe to stop: cluster role unknown (no engine to query)");
+    let mut head = head(
+        "queue",
+        "unknown which pods are safe to stop: cluster role unknown (no engine to query)",
+    );
     head.ready = Some(2);
     head.engine = recognised("generic", "generic", "no engine detected");
     head.version = Known::unknown("no engine to query");
@@ -158,7 +213,12 @@ pub(crate) fn generic() -> Report {
     head.pdbs = Known::Value(Vec::new());
     head.pod_management = "Parallel".into();
     head.rollout = Rollout::InProgress { updated: 2 };
-    Report { head, rows, orphaned_claims: Vec::new(), findings: Vec::new() }
+    Report {
+        head,
+        rows,
+        orphaned_claims: Vec::new(),
+        findings: Vec::new(),
+    }
 }
 
 /// A StatefulSet scaled to 0, with its orphaned PVCs.
@@ -200,8 +260,11 @@ pub(crate) fn unresponsive() -> Report {
         row.lag = None;
         row.position = None;
         row.timeline = None;
-        row.safe =
-            Safe::Unknown(vec![blocker(Rule::RoleUnknown, "cluster role unknown (no response within 5s)", None)]);
+        row.safe = Safe::Unknown(vec![blocker(
+            Rule::RoleUnknown,
+            "cluster role unknown (no response within 5s)",
+            None,
+        )]);
     }
     report
 }
@@ -209,7 +272,10 @@ pub(crate) fn unresponsive() -> Report {
 /// A StatefulSet with 12 replicas.
 pub(crate) fn twelve() -> Report {
     let mut report = healthy();
-    report.rows.extend((3..12).map(|ordinal| Row { lag: Some(lag(0, 0)), ..row("db", ordinal) }));
+    report.rows.extend((3..12).map(|ordinal| Row {
+        lag: Some(lag(0, 0)),
+        ..row("db", ordinal)
+    }));
     report.head.replicas = 12;
     report.head.ready = Some(12);
     report.head.service.resolved_names = Known::Value(12);
@@ -227,7 +293,10 @@ pub(crate) fn long_names() -> Report {
     report.head.verdict.safe_to_stop = format!("safe to stop: {name}-1 or {name}-2, one at a time");
     for row in &mut report.rows {
         row.pod = PodName(format!("{name}-{}", row.ordinal));
-        row.node = Some(NodeName(format!("ip-10-0-0-{}.eu-central-1.compute.internal", row.ordinal)));
+        row.node = Some(NodeName(format!(
+            "ip-10-0-0-{}.eu-central-1.compute.internal",
+            row.ordinal
+        )));
         row.claims = vec![claim(&format!("data-{}", row.pod))];
     }
     report
@@ -236,14 +305,23 @@ pub(crate) fn long_names() -> Report {
 /// Messages with control characters, escape sequences and wide characters.
 pub(crate) fn hostile() -> Report {
     let mut report = healthy();
-    report.rows[2].state =
-        PodState::NotReady("Readiness probe failed:\n\u{1b}[2J\u{1b}]0;owned\u{7} 😀\r\n".to_owned());
+    report.rows[2].state = PodState::NotReady(
+        "Readiness probe failed:\n\u{1b}[2J\u{1b}]0;owned\u{7} 😀\r\n".to_owned(),
+    );
     report.head.ready = Some(2);
-    let text = "db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー \
-                      🐘🔥 and \u{202e}desrever\u{202c}, then\u{200b}nothing";
-    let finding = Finding::sentence(Severity::Warning, Code::ProbeFailed, Subject::Pod("db-1".into()), text)
-        .why("\u{1b}[31mred\u{1b}[0m \u{9b}2J")
-        .next(Command::from(Call::Read(Verb::Logs, "db-1 -n shop\u{1b}[A".to_owned())));
+    let text = "db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてからもう一度試してください致命的エラー 🐘🔥 and \
+                \u{202e}desrever\u{202c}, then\u{200b}nothing";
+    let finding = Finding::sentence(
+        Severity::Warning,
+        Code::ProbeFailed,
+        Subject::Pod("db-1".into()),
+        text,
+    )
+    .why("\u{1b}[31mred\u{1b}[0m \u{9b}2J")
+    .next(Command::from(Call::Read(
+        Verb::Logs,
+        "db-1 -n shop\u{1b}[A".to_owned(),
+    )));
     report.findings = vec![finding.into()];
     report
 }
@@ -292,7 +370,10 @@ pub(crate) fn claim(name: &str) -> RowClaim {
 }
 
 pub(crate) fn blocker(rule: Rule, why: &str, next: Option<&str>) -> Objection {
-    Objection { next: next.map(str::to_owned), ..rule.transient(why) }
+    Objection {
+        next: next.map(str::to_owned),
+        ..rule.transient(why)
+    }
 }
 
 fn lag(bytes: u64, delay_ms: u64) -> Lag {
@@ -300,15 +381,29 @@ fn lag(bytes: u64, delay_ms: u64) -> Lag {
 }
 
 fn sessions(active: u32, idle: u32, idle_in_transaction: u32) -> Known<Sessions> {
-    Known::Value(Sessions { active, idle, idle_in_transaction, unclassified: 0 })
+    Known::Value(Sessions {
+        active,
+        idle,
+        idle_in_transaction,
+        unclassified: 0,
+    })
 }
 
 fn pdb(allowed: i32) -> PdbSummary {
-    PdbSummary { name: "db".to_owned(), disruptions_allowed: allowed, rule: "maxUnavailable 1".to_owned() }
+    PdbSummary {
+        name: "db".to_owned(),
+        disruptions_allowed: allowed,
+        rule: "maxUnavailable 1".to_owned(),
+    }
 }
 
 fn recognised(engine: &str, title: &str, by: &str) -> Recognised {
-    Recognised { engine: engine.to_owned(), title: title.to_owned(), by: by.to_owned(), is_by_ports: false }
+    Recognised {
+        engine: engine.to_owned(),
+        title: title.to_owned(),
+        by: by.to_owned(),
+        is_by_ports: false,
+    }
 }
 
 /// The head of a healthy StatefulSet with 3 replicas.
@@ -339,21 +434,33 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         timeline: Some(4),
         sync: None,
         sessions: sessions(3, 13, 0),
-        service: ServiceSummary { name: name.to_owned(), resolved_names: Known::Value(3) },
+        service: ServiceSummary {
+            name: name.to_owned(),
+            resolved_names: Known::Value(3),
+        },
         classes: vec!["fast-local".to_owned()],
         pinned_to_nodes: Known::Value(true),
         pdbs: Known::Value(vec![pdb(1)]),
-        verdict: Assessment { alarm: None, safe_to_stop: verdict.to_owned() },
+        verdict: Assessment {
+            alarm: None,
+            safe_to_stop: verdict.to_owned(),
+        },
     }
 }
 
 /// A StatefulSet during a scale-down and a partial rollout, managed by an operator.
 pub(crate) fn busy() -> Report {
     let mut report = healthy();
-    report.head.sync =
-        Some(SyncRule { setting: "ANY 1 (db_1, db_2)".to_owned(), wanted: 1, confirming: Known::Value(2) });
+    report.head.sync = Some(SyncRule {
+        setting: "ANY 1 (db_1, db_2)".to_owned(),
+        wanted: 1,
+        confirming: Known::Value(2),
+    });
     report.head.sessions = sessions(3, 13, 1);
-    report.head.rollout = Rollout::Partitioned { updated: 1, partition: 2 };
+    report.head.rollout = Rollout::Partitioned {
+        updated: 1,
+        partition: 2,
+    };
     report.head.partition = Some(2);
     report.head.max_unavailable = Some("50%".to_owned());
     report.head.when_scaled = "Delete".into();
@@ -364,7 +471,11 @@ pub(crate) fn busy() -> Report {
         reverts: true,
         ..Owner::default()
     });
-    report.rows.push(Row { wanted: false, lag: Some(lag(300, 40)), ..row("db", 3) });
+    report.rows.push(Row {
+        wanted: false,
+        lag: Some(lag(300, 40)),
+        ..row("db", 3)
+    });
     report.rows[0].sessions = sessions(3, 9, 1);
     for row in &mut report.rows {
         row.sync = (row.role == Known::Value(Role::Replica)).then_some(SyncState::Quorum);
@@ -375,5 +486,15 @@ pub(crate) fn busy() -> Report {
 
 /// Every report of this file.
 pub(crate) fn all() -> Vec<Report> {
-    vec![healthy(), broken(), generic(), empty(), unresponsive(), twelve(), long_names(), hostile(), busy()]
+    vec![
+        healthy(),
+        broken(),
+        generic(),
+        empty(),
+        unresponsive(),
+        twelve(),
+        long_names(),
+        hostile(),
+        busy(),
+    ]
 }

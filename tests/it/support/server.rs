@@ -69,16 +69,23 @@ impl Server {
 }
 
 fn serve(mut stream: TcpStream, reply: &dyn Fn(&Request) -> Reply, log: &Mutex<Vec<Request>>) {
-    let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok);
+    let mut lines = BufReader::new(stream.try_clone().unwrap())
+        .lines()
+        .map_while(Result::ok);
     let Some(first) = lines.next() else { return };
     let path = first.split(' ').nth(1).unwrap_or_default().to_owned();
-    let request = Request { path, headers: lines.take_while(|line| !line.is_empty()).collect() };
+    let request = Request {
+        path,
+        headers: lines.take_while(|line| !line.is_empty()).collect(),
+    };
     log.lock().unwrap().push(request.clone());
     // The client may have closed the connection.
     let _ = match reply(&request) {
         Reply::Response(code, kind, body) => write!(
             stream,
-            "HTTP/1.1 {code} X\r\ncontent-type: {kind}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+            "HTTP/1.1 {code} X\r\ncontent-type: {kind}\r\n\
+             content-length: {}\r\nconnection: close\r\n\
+             \r\n{body}",
             body.len()
         ),
         Reply::Bytes(bytes) => stream.write_all(bytes),
@@ -91,12 +98,21 @@ fn serve(mut stream: TcpStream, reply: &dyn Fn(&Request) -> Reply, log: &Mutex<V
 
 /// A list of StatefulSets with these names.
 pub(crate) fn sets(names: &[&str]) -> String {
-    let items: Vec<String> =
-        names.iter().map(|name| format!(r#"{{"metadata":{{"name":"{name}","namespace":"shop"}}}}"#)).collect();
-    format!(r#"{{"kind":"List","apiVersion":"v1","metadata":{{}},"items":[{}]}}"#, items.join(","))
+    let items: Vec<String> = names
+        .iter()
+        .map(|name| format!(r#"{{"metadata":{{"name":"{name}","namespace":"shop"}}}}"#))
+        .collect();
+    format!(
+        r#"{{"kind":"List","apiVersion":"v1","metadata":{{}},"items":[{}]}}"#,
+        items.join(",")
+    )
 }
 
 /// A port without a listener.
 pub(crate) fn closed_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port()
 }

@@ -8,7 +8,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, log, print_screen, run, spawn, truncate};
+use super::{
+    CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, log, print_screen, run, spawn,
+    truncate,
+};
 
 /// A running command, and its output so far.
 pub(crate) struct Running {
@@ -20,7 +23,13 @@ pub(crate) struct Running {
 impl Running {
     /// Starts `kubectl stateful ...`. kubectl replaces its process with the plugin.
     pub(crate) fn begin(namespace: &Namespace, arguments: &[&str]) -> Self {
-        Self::spawn(namespace.program("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
+        Self::spawn(
+            namespace
+                .program("kubectl")
+                .arg("stateful")
+                .args(arguments)
+                .args(["-n", &namespace.name]),
+        )
     }
 
     /// Starts it, again if it is refused, and returns once it has printed `text`.
@@ -28,26 +37,48 @@ impl Running {
     pub(crate) fn begin_until(namespace: &Namespace, arguments: &[&str], text: &str) -> Self {
         eventually("a run that begins", || {
             let mut running = Self::begin(namespace, arguments);
-            if running.prints(text) { Ok(running) } else { Err(running.end().stderr) }
+            if running.prints(text) {
+                Ok(running)
+            } else {
+                Err(running.end().stderr)
+            }
         })
     }
 
     /// Starts it on a new terminal, where it can prompt.
     pub(crate) fn at_terminal(namespace: &Namespace, arguments: &[&str]) -> Self {
-        let line = format!("kubectl stateful {} -n {}", arguments.join(" "), namespace.name);
-        Self::spawn(command("script").args(["-qefc", &line, "/dev/null"]).stdin(Stdio::piped()))
+        let line = format!(
+            "kubectl stateful {} -n {}",
+            arguments.join(" "),
+            namespace.name
+        );
+        Self::spawn(
+            command("script")
+                .args(["-qefc", &line, "/dev/null"])
+                .stdin(Stdio::piped()),
+        )
     }
 
     fn spawn(command: &mut Command) -> Self {
         let mut child = spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
         let output = Arc::<Mutex<String>>::default();
-        let (stdout, stderr) = (child.stdout.take().expect("stdout"), child.stderr.take().expect("stderr"));
+        let (stdout, stderr) = (
+            child.stdout.take().expect("stdout"),
+            child.stderr.take().expect("stderr"),
+        );
         let listeners = vec![listen(stdout, &output), listen(stderr, &output)];
-        Self { child, output, listeners }
+        Self {
+            child,
+            output,
+            listeners,
+        }
     }
 
     fn output(&self) -> String {
-        self.output.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.output
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Waits for this output.
@@ -59,12 +90,17 @@ impl Running {
                 return Ok(());
             }
             let ended = self.child.try_wait().expect("a child");
-            assert!(ended.is_none() || self.output().contains(words), "ended without \"{words}\": {}", self.output());
+            assert!(
+                ended.is_none() || self.output().contains(words),
+                "ended without \"{words}\": {}",
+                self.output()
+            );
             Err(output)
         });
     }
 
-    /// Waits for this output. Returns false if the change was refused: on a busy machine a member may be not ready for a moment.
+    /// Waits for this output. Returns false if the change was refused: on a busy machine a member
+    /// may be not ready for a moment.
     #[track_caller]
     pub(crate) fn prints(&mut self, words: &str) -> bool {
         // Tests interrupt a run at a message, so this must notice it at once.
@@ -75,15 +111,26 @@ impl Running {
         {
             thread::sleep(Duration::from_millis(10));
         }
-        let code = self.child.try_wait().expect("a child").map(|status| status.code());
+        let code = self
+            .child
+            .try_wait()
+            .expect("a child")
+            .map(|status| status.code());
         if code.is_some() {
-            self.listeners.drain(..).for_each(|listener| listener.join().expect("a listener"));
+            self.listeners
+                .drain(..)
+                .for_each(|listener| listener.join().expect("a listener"));
         }
-        assert!(self.output().contains(words) || code == Some(Some(4)), "no \"{words}\": {}", self.output());
+        assert!(
+            self.output().contains(words) || code == Some(Some(4)),
+            "no \"{words}\": {}",
+            self.output()
+        );
         self.output().contains(words)
     }
 
-    /// Takes the default of a menu, waits for the question, and types `y` or the word that it asks for.
+    /// Takes the default of a menu, waits for the question, and types `y` or the word that it asks
+    /// for.
     #[track_caller]
     pub(crate) fn confirm(&mut self) {
         let mut has_chosen = false;
@@ -93,24 +140,36 @@ impl Running {
                 self.answer("");
             }
             assert!(!output.contains("refused"), "{output}");
-            let word = output.split_once(" to confirm this").and_then(|(before, _)| before.rsplit(' ').next());
-            word.or(output.contains("[y/N]").then_some("y")).map(str::to_owned).ok_or(output)
+            let word = output
+                .split_once(" to confirm this")
+                .and_then(|(before, _)| before.rsplit(' ').next());
+            word.or(output.contains("[y/N]").then_some("y"))
+                .map(str::to_owned)
+                .ok_or(output)
         });
         self.answer(&word);
     }
 
-    /// Confirms the plan again whenever it has changed during the question, as with a container that crashes. Returns at the end of the command.
+    /// Confirms the plan again whenever it has changed during the question, as with a container
+    /// that crashes. Returns at the end of the command.
     pub(crate) fn confirm_changed_plans(&mut self) {
         let mut confirmed = 1;
         eventually("the end of a change", || {
             let output = self.output();
             let questions: Vec<_> = output.match_indices(" to confirm this").collect();
-            if let Some((at, _)) = questions.get(confirmed).filter(|_| output.contains("the cluster changed since")) {
+            if let Some((at, _)) = questions
+                .get(confirmed)
+                .filter(|_| output.contains("the cluster changed since"))
+            {
                 println!("  the plan has changed, and is confirmed again");
                 self.answer(output[..*at].rsplit(' ').next().unwrap_or_default());
                 confirmed += 1;
             }
-            self.child.try_wait().expect("a child").map(drop).ok_or(output)
+            self.child
+                .try_wait()
+                .expect("a child")
+                .map(drop)
+                .ok_or(output)
         });
     }
 
@@ -119,20 +178,31 @@ impl Running {
         let mut confirmed = 0;
         eventually("the end of a change", || {
             let output = self.output();
-            let plan = output.split("plan for ").nth(confirmed + 1).unwrap_or_default();
-            let word = plan.split_once(" to confirm this").and_then(|(before, _)| before.rsplit(' ').next());
+            let plan = output
+                .split("plan for ")
+                .nth(confirmed + 1)
+                .unwrap_or_default();
+            let word = plan
+                .split_once(" to confirm this")
+                .and_then(|(before, _)| before.rsplit(' ').next());
             if let Some(word) = word.or(plan.contains("[y/N]").then_some("y")) {
                 self.answer(word);
                 confirmed += 1;
             }
-            self.child.try_wait().expect("a child").map(drop).ok_or(output)
+            self.child
+                .try_wait()
+                .expect("a child")
+                .map(drop)
+                .ok_or(output)
         });
     }
 
     /// Types a line and Enter.
     pub(crate) fn answer(&mut self, line: &str) {
         let keyboard = self.child.stdin.as_mut().expect("a terminal");
-        keyboard.write_all(format!("{line}\r").as_bytes()).expect("a keyboard");
+        keyboard
+            .write_all(format!("{line}\r").as_bytes())
+            .expect("a keyboard");
     }
 
     /// Sends a signal: `-INT`.
@@ -143,15 +213,21 @@ impl Running {
     /// Waits for its end. Standard output and standard error are combined.
     #[track_caller]
     pub(crate) fn end(mut self) -> CommandResult {
-        let code = eventually("the end of a change", || match self.child.try_wait().expect("a child") {
-            Some(status) => Ok(status.code().unwrap_or(-1)),
-            None => Err(self.output()),
+        let code = eventually("the end of a change", || {
+            match self.child.try_wait().expect("a child") {
+                Some(status) => Ok(status.code().unwrap_or(-1)),
+                None => Err(self.output()),
+            }
         });
         for listener in self.listeners.drain(..) {
             listener.join().expect("a listener");
         }
         print_screen(&self.output());
-        CommandResult { code, stdout: String::new(), stderr: self.output() }
+        CommandResult {
+            code,
+            stdout: String::new(),
+            stderr: self.output(),
+        }
     }
 }
 
@@ -161,7 +237,9 @@ fn listen(mut from: impl Read + Send + 'static, into: &Arc<Mutex<String>>) -> Jo
         let mut buffer = [0; 4096];
         while let Ok(length @ 1..) = from.read(&mut buffer) {
             let text = String::from_utf8_lossy(&buffer[..length]);
-            into.lock().unwrap_or_else(PoisonError::into_inner).push_str(&text);
+            into.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push_str(&text);
         }
     })
 }
@@ -185,7 +263,9 @@ impl Namespace {
     /// Reads `spec.replicas`.
     #[track_caller]
     pub(crate) fn replicas(&self, set: &str) -> u32 {
-        self.field(&format!("statefulset/{set}"), "{.spec.replicas}").parse().expect("a number")
+        self.field(&format!("statefulset/{set}"), "{.spec.replicas}")
+            .parse()
+            .expect("a number")
     }
 
     /// Lists the PVCs, sorted.
@@ -195,8 +275,8 @@ impl Namespace {
         names.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// Waits until a change is refused with these messages. Without `--yes`, it cannot start before; the scenes prove that `--yes` overrides
-    /// no refusal.
+    /// Waits until a change is refused with these messages. Without `--yes`, it cannot start
+    /// before; the scenes prove that `--yes` overrides no refusal.
     #[track_caller]
     pub(crate) fn refuses(&self, arguments: &[&str], expected: &[&str]) {
         let refusal = eventually(&expected.join(", "), || {
@@ -211,18 +291,27 @@ impl Namespace {
         print_screen(&refusal);
     }
 
-    /// Runs a change that must succeed. On a busy machine a member may be not ready for a moment, so the change is refused: it is then repeated.
+    /// Runs a change that must succeed. On a busy machine a member may be not ready for a moment,
+    /// so the change is refused: it is then repeated.
     #[track_caller]
     pub(crate) fn changes(&self, arguments: &[&str]) -> CommandResult {
         let result = eventually("a change", || match self.stateful(arguments) {
             refused if refused.code == 4 => {
-                println!("{arguments:?} is repeated after: {}", truncate(&refused.stderr));
+                println!(
+                    "{arguments:?} is repeated after: {}",
+                    truncate(&refused.stderr)
+                );
                 Err(refused.stderr)
             }
             result => Ok(result),
         });
         print_screen(&result.combined());
-        assert_eq!(result.code, 0, "{arguments:?}: {}", truncate(&result.combined()));
+        assert_eq!(
+            result.code,
+            0,
+            "{arguments:?}: {}",
+            truncate(&result.combined())
+        );
         result
     }
 
@@ -230,16 +319,28 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn journaled_plans(&self) -> Vec<Value> {
         let query = "{range .items[*]}{.data.plan}{\"\\n\"}{end}";
-        let maps = ["get", "configmaps", "-l", "app.kubernetes.io/managed-by=kubectl-stateful"];
-        let plans = self.kubectl(&[&maps[..], &["-o", &format!("jsonpath={query}")]].concat()).ok();
-        plans.lines().map(|line| serde_json::from_str(line).expect("a plan")).collect()
+        let maps = [
+            "get",
+            "configmaps",
+            "-l",
+            "app.kubernetes.io/managed-by=kubectl-stateful",
+        ];
+        let plans = self
+            .kubectl(&[&maps[..], &["-o", &format!("jsonpath={query}")]].concat())
+            .ok();
+        plans
+            .lines()
+            .map(|line| serde_json::from_str(line).expect("a plan"))
+            .collect()
     }
 
     /// Reads the messages of the Events of a StatefulSet with this reason.
     #[track_caller]
     pub(crate) fn events(&self, set: &str, reason: &str) -> String {
-        let which = format!("involvedObject.kind=StatefulSet,involvedObject.name={set},reason={reason}");
+        let which =
+            format!("involvedObject.kind=StatefulSet,involvedObject.name={set},reason={reason}");
         let path = "jsonpath={range .items[*]}{.message}{\"\\n\"}{end}";
-        self.kubectl(&["get", "events", "--field-selector", &which, "-o", path]).ok()
+        self.kubectl(&["get", "events", "--field-selector", &which, "-o", path])
+            .ok()
     }
 }

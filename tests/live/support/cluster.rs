@@ -11,7 +11,8 @@ use super::{READY, field, run};
 const RUN_LABEL: &str = "kubectl-stateful-live";
 
 /// The cluster-scoped kinds that tests create.
-const CLUSTER_SCOPED_KINDS: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
+const CLUSTER_SCOPED_KINDS: &str =
+    "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
 
 fn name() -> String {
     std::env::var("KUBECTL_STATEFUL_CLUSTER").unwrap_or_else(|_| "stateful".to_owned())
@@ -21,9 +22,13 @@ fn name() -> String {
 #[track_caller]
 fn script(arguments: &[&str]) -> String {
     let here = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/cluster");
-    let script = std::env::var("KUBECTL_STATEFUL_CLUSTER_SCRIPT").unwrap_or_else(|_| here.to_owned());
+    let script =
+        std::env::var("KUBECTL_STATEFUL_CLUSTER_SCRIPT").unwrap_or_else(|_| here.to_owned());
     let name = name();
-    let arguments: Vec<&str> = ["--name", &name].into_iter().chain(arguments.iter().copied()).collect();
+    let arguments: Vec<&str> = ["--name", &name]
+        .into_iter()
+        .chain(arguments.iter().copied())
+        .collect();
     run(&script, &arguments).ok()
 }
 
@@ -33,7 +38,8 @@ pub(crate) fn load_image(image: &str) {
     script(&["image", "load", image]);
 }
 
-/// Loads the image archive whose path is in a variable, under the name `docker.io/NAME`. Without one, the test counts as skipped.
+/// Loads the image archive whose path is in a variable, under the name `docker.io/NAME`. Without
+/// one, the test counts as skipped.
 pub(crate) fn load_supplied_image(variable: &str, name: &str) -> bool {
     let Ok(archive) = std::env::var(variable) else {
         println!("SKIPPED: set {variable} to the path of an image archive (docker save)");
@@ -45,7 +51,16 @@ pub(crate) fn load_supplied_image(variable: &str, name: &str) -> bool {
 
 /// Labels an object, so that a later run can delete it if this one is killed.
 pub(super) fn mark(kind: &str, name: &str) {
-    run("kubectl", &["label", kind, name, &format!("{RUN_LABEL}={}", std::process::id())]).ok();
+    run(
+        "kubectl",
+        &[
+            "label",
+            kind,
+            name,
+            &format!("{RUN_LABEL}={}", std::process::id()),
+        ],
+    )
+    .ok();
 }
 
 /// A cluster-scoped object that is deleted at the end, even after a failed test.
@@ -58,13 +73,25 @@ impl ClusterObject {
     /// Takes ownership of an existing object.
     pub(crate) fn new(kind: &'static str, name: &str) -> Self {
         mark(kind, name);
-        Self { kind, name: name.to_owned() }
+        Self {
+            kind,
+            name: name.to_owned(),
+        }
     }
 }
 
 impl Drop for ClusterObject {
     fn drop(&mut self) {
-        run("kubectl", &["delete", self.kind, &self.name, "--wait=false", "--ignore-not-found"]);
+        run(
+            "kubectl",
+            &[
+                "delete",
+                self.kind,
+                &self.name,
+                "--wait=false",
+                "--ignore-not-found",
+            ],
+        );
     }
 }
 
@@ -89,7 +116,10 @@ pub(crate) struct Cordoned<'a>(&'a Node);
 impl Node {
     pub(crate) fn new(name: &str) -> Self {
         let number = name.rsplit('-').next().expect("a number").to_owned();
-        Self { name: name.to_owned(), number }
+        Self {
+            name: name.to_owned(),
+            number,
+        }
     }
 
     /// Kills all processes of the node, like a power loss.
@@ -146,18 +176,47 @@ impl Node {
         field(&format!("node/{}", self.name), template)
     }
 
-    /// Moves the last heartbeat of a failed node into the past, so that the node counts as off at once.
+    /// Moves the last heartbeat of a failed node into the past, so that the node counts as off at
+    /// once.
     pub(crate) fn backdate_heartbeat(&self) {
         let lease = format!("lease/{}", self.name);
-        let renewed = format!(r#"{{"spec":{{"renewTime":"{}.000000Z"}}}}"#, two_minutes_ago());
-        run("kubectl", &["patch", &lease, "-n", "kube-node-lease", "--type=merge", "-p", &renewed]).ok();
+        let renewed = format!(
+            r#"{{"spec":{{"renewTime":"{}.000000Z"}}}}"#,
+            two_minutes_ago()
+        );
+        run(
+            "kubectl",
+            &[
+                "patch",
+                &lease,
+                "-n",
+                "kube-node-lease",
+                "--type=merge",
+                "-p",
+                &renewed,
+            ],
+        )
+        .ok();
     }
 
     /// Moves the time when a node became ready into the past. The kubelet keeps it.
     pub(crate) fn backdate_readiness(&self) {
         let since = two_minutes_ago();
-        let ready = format!(r#"{{"status":{{"conditions":[{{"type":"Ready","lastTransitionTime":"{since}Z"}}]}}}}"#);
-        run("kubectl", &["patch", "node", &self.name, "--subresource=status", "-p", &ready]).ok();
+        let ready = format!(
+            r#"{{"status":{{"conditions":[{{"type":"Ready","lastTransitionTime":"{since}Z"}}]}}}}"#
+        );
+        run(
+            "kubectl",
+            &[
+                "patch",
+                "node",
+                &self.name,
+                "--subresource=status",
+                "-p",
+                &ready,
+            ],
+        )
+        .ok();
     }
 
     /// Uncordons the node at the end, if something cordons it.
@@ -177,7 +236,10 @@ impl Node {
 }
 
 fn two_minutes_ago() -> String {
-    run("date", &["-u", "-d", "2 minutes ago", "+%FT%T"]).ok().trim().to_owned()
+    run("date", &["-u", "-d", "2 minutes ago", "+%FT%T"])
+        .ok()
+        .trim()
+        .to_owned()
 }
 
 impl Drop for KilledNode<'_> {
@@ -194,7 +256,15 @@ impl Drop for Changed<'_> {
 
 impl Drop for InService<'_> {
     fn drop(&mut self) {
-        run("kubectl", &["taint", "nodes", &self.0.name, "node.kubernetes.io/out-of-service-"]);
+        run(
+            "kubectl",
+            &[
+                "taint",
+                "nodes",
+                &self.0.name,
+                "node.kubernetes.io/out-of-service-",
+            ],
+        );
     }
 }
 
@@ -204,7 +274,8 @@ impl Drop for Cordoned<'_> {
     }
 }
 
-/// Lists the network volumes with their mounts. Fails if one is mounted on a node to which it is not attached.
+/// Lists the network volumes with their mounts. Fails if one is mounted on a node to which it is
+/// not attached.
 #[track_caller]
 pub(crate) fn network_volumes() -> String {
     script(&["volumes"])
@@ -230,12 +301,21 @@ pub(super) fn lock() {
 /// Deletes the objects of killed and failed runs, and repairs their nodes.
 fn sweep() {
     let query = format!(
-        "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} {{.metadata.labels.{RUN_LABEL}}}{{\"\\n\"}}{{end}}"
+        "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} \
+         {{.metadata.labels.{RUN_LABEL}}}{{\"\\n\"}}{{end}}"
     );
-    let all = run("kubectl", &["get", CLUSTER_SCOPED_KINDS, "-l", RUN_LABEL, "-o", &query]).ok();
+    let all = run(
+        "kubectl",
+        &["get", CLUSTER_SCOPED_KINDS, "-l", RUN_LABEL, "-o", &query],
+    )
+    .ok();
     for (object, run_id) in all.lines().filter_map(|line| line.split_once(' ')) {
         if !Path::new("/proc").join(run_id).exists() {
-            run("kubectl", &["delete", object, "--wait=false", "--ignore-not-found"]).ok();
+            run(
+                "kubectl",
+                &["delete", object, "--wait=false", "--ignore-not-found"],
+            )
+            .ok();
         }
     }
     repair_nodes();
@@ -243,16 +323,28 @@ fn sweep() {
 
 /// Repairs nodes that a killed run has cordoned, tainted or stopped.
 fn repair_nodes() {
-    let query = "jsonpath={range .items[*]}{.metadata.name} {.spec.unschedulable} {.spec.taints[*].key} \
+    let query = "jsonpath={range .items[*]}{.metadata.name} {.spec.unschedulable} \
+                 {.spec.taints[*].key} \
                  {.status.conditions[?(@.type==\"Ready\")].status}{\"\\n\"}{end}";
-    let nodes = run("kubectl", &["get", "nodes", "-l", "type!=kwok", "-o", query]).ok();
+    let nodes = run(
+        "kubectl",
+        &["get", "nodes", "-l", "type!=kwok", "-o", query],
+    )
+    .ok();
     for line in nodes.lines() {
         let node = Node::new(line.split(' ').next().expect("a name"));
         if line.contains("true") {
             run("kubectl", &["uncordon", &node.name]).ok();
         }
-        for taint in line.split(' ').filter(|key| key.contains("out-of-service") || key.contains("kubectl-stateful")) {
-            run("kubectl", &["taint", "nodes", &node.name, &format!("{taint}-")]).ok();
+        for taint in line
+            .split(' ')
+            .filter(|key| key.contains("out-of-service") || key.contains("kubectl-stateful"))
+        {
+            run(
+                "kubectl",
+                &["taint", "nodes", &node.name, &format!("{taint}-")],
+            )
+            .ok();
         }
         if !line.ends_with("True") {
             node.start();

@@ -1,4 +1,5 @@
-//! A database with a primary, two replicas and a client that writes: the subject of sequences of commands.
+//! A database with a primary, two replicas and a client that writes: the subject of sequences of
+//! commands.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -9,8 +10,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{
-    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually, find_split_brain, finding,
-    log, print_screen, proves, rows, run, short, spawn, workload,
+    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually,
+    find_split_brain, finding, log, print_screen, proves, rows, run, short, spawn, workload,
 };
 use crate::failover::{freeze, thaw};
 
@@ -33,13 +34,17 @@ pub(crate) struct Engine {
     write: &'static str,
     /// Returns all numbers.
     read: &'static str,
-    /// Whether clients only know the name of the first member. Otherwise the Service `SET-rw` selects the primary.
+    /// Whether clients only know the name of the first member. Otherwise the Service `SET-rw`
+    /// selects the primary.
     is_by_name: bool,
 }
 
 impl Engine {
     pub(crate) fn by_name(self) -> Self {
-        Self { is_by_name: true, ..self }
+        Self {
+            is_by_name: true,
+            ..self
+        }
     }
 }
 
@@ -74,8 +79,9 @@ pub(crate) const MARIADB: Engine = Engine {
     set: "maria",
     image: "library/mariadb:10.11",
     server: "mariadbd",
-    setup: "MYSQL_PWD=not-a-secret mysql -u root -e \"CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT PRIMARY KEY); \
-            CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON shop.* TO app@'%'\"",
+    setup: "MYSQL_PWD=not-a-secret mysql -u root -e \"CREATE DATABASE shop; CREATE TABLE \
+            shop.written (n BIGINT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT \
+            ALL ON shop.* TO app@'%'\"",
     damage: "cd /var/lib/mysql && rm ibdata1 && echo damaged >ibdata1",
     client: "env MYSQL_PWD=app mysql -u app -BN -D shop",
     write: "INSERT INTO written VALUES ($n); SELECT $n;",
@@ -83,8 +89,13 @@ pub(crate) const MARIADB: Engine = Engine {
     is_by_name: false,
 };
 
-pub(crate) const MYSQL: Engine =
-    Engine { name: "mysql", set: "my", image: "library/mysql:9", server: "mysqld", ..MARIADB };
+pub(crate) const MYSQL: Engine = Engine {
+    name: "mysql",
+    set: "my",
+    image: "library/mysql:9",
+    server: "mysqld",
+    ..MARIADB
+};
 
 /// The manifest of Redis, with another image.
 pub(crate) const VALKEY: Engine = Engine {
@@ -104,7 +115,8 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    /// Starts the members, and a pod that writes to every member: a second primary would acknowledge writes that are lost later.
+    /// Starts the members, and a pod that writes to every member: a second primary would
+    /// acknowledge writes that are lost later.
     pub(crate) fn start(engine: Engine, test: &str) -> Self {
         Self::start_on(engine, "local-path", test)
     }
@@ -114,23 +126,42 @@ impl Database {
         // Redis notices an unresponsive master only after this time.
         let manifest = workload(engine.name)
             .replace(REDIS.image, engine.image)
-            .replace("storageClassName: local-path", &format!("storageClassName: {class}"))
-            .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
+            .replace(
+                "storageClassName: local-path",
+                &format!("storageClassName: {class}"),
+            )
+            .replace(
+                "'appendonly yes'",
+                "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'",
+            );
         Self::install(engine, test, |namespace| namespace.apply(&manifest))
     }
 
     /// Like [`Self::start`], with another way to create the objects.
     pub(crate) fn install(engine: Engine, test: &str, create: impl FnOnce(&Namespace)) -> Self {
-        let Engine { name, set, setup, .. } = engine;
+        let Engine {
+            name, set, setup, ..
+        } = engine;
         let namespace = Namespace::new(&format!("{set}-{test}"));
         create(&namespace);
-        let has_write_service =
-            !engine.is_by_name && namespace.kubectl(&["get", "services"]).ok().contains(&format!("{set}-rw"));
-        let database = Self { namespace, engine, has_write_service, failovers: Cell::new(0) };
+        let has_write_service = !engine.is_by_name
+            && namespace
+                .kubectl(&["get", "services"])
+                .ok()
+                .contains(&format!("{set}-rw"));
+        let database = Self {
+            namespace,
+            engine,
+            has_write_service,
+            failovers: Cell::new(0),
+        };
         database.wait_for_primary();
         // Away from the first primary, whose node may fail.
         database.create_client(2);
-        database.namespace.exec_in(&format!("{set}-0"), name, &["sh", "-c", setup]).ok();
+        database
+            .namespace
+            .exec_in(&format!("{set}-0"), name, &["sh", "-c", setup])
+            .ok();
         database.kubectl("wait pod/client --for=condition=Ready");
         database.start_client();
         database
@@ -139,10 +170,12 @@ impl Database {
     /// Creates the pod of the client beside a member, with its image.
     fn create_client(&self, ordinal: u32) {
         let member = format!("pod/{}", self.pod(ordinal));
-        let [node, image] =
-            ["{.spec.nodeName}", "{.spec.containers[0].image}"].map(|path| self.namespace.field(&member, path));
+        let [node, image] = ["{.spec.nodeName}", "{.spec.containers[0].image}"]
+            .map(|path| self.namespace.field(&member, path));
         let placement = format!(r#"--overrides={{"spec":{{"nodeName":"{node}"}}}}"#);
-        self.kubectl(&format!("run client --image={image} {placement} --command -- sleep infinity"));
+        self.kubectl(&format!(
+            "run client --image={image} {placement} --command -- sleep infinity"
+        ));
     }
 
     /// Starts a new client beside a member. Only its writes are checked from now on.
@@ -155,12 +188,18 @@ impl Database {
 
     /// Starts to write to every member.
     pub(crate) fn start_client(&self) {
-        let Engine { set, client, write, is_by_name, .. } = self.engine;
+        let Engine {
+            set,
+            client,
+            write,
+            is_by_name,
+            ..
+        } = self.engine;
         let ordinals = if is_by_name { "0" } else { "{0,1,2}" };
         self.client().begin(&format!(
-            "for pod in {set}-{ordinals}; do n=${{EPOCHREALTIME/./}}; \
-             if [ \"$(timeout 2 {client} -h $pod.{set} <<<\"{write}\")\" = $n ]; \
-             then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; read -t 1.2 -u 8"
+            "for pod in {set}-{ordinals}; do n=${{EPOCHREALTIME/./}}; if [ \"$(timeout 2 {client} \
+             -h $pod.{set} <<<\"{write}\")\" = $n ]; then echo $n >>/tmp/acknowledged; echo $pod \
+             0; else echo $pod 1; fi >>/tmp/seen; done; read -t 1.2 -u 8"
         ));
         self.client().until_written(1);
     }
@@ -172,12 +211,19 @@ impl Database {
     /// Writes in the pod of the first member, and records that as acknowledged.
     pub(crate) fn write_once(&self) {
         let Engine { client, write, .. } = self.engine;
-        self.sh(&self.pod(0), &format!("n=1; echo \"{write}\" | {client} -h 127.0.0.1"));
+        self.sh(
+            &self.pod(0),
+            &format!("n=1; echo \"{write}\" | {client} -h 127.0.0.1"),
+        );
         self.client().run("echo 1 >>/tmp/acknowledged");
     }
 
     fn client(&self) -> BackgroundLoops<'_> {
-        BackgroundLoops { namespace: &self.namespace, pod: "client", container: "client" }
+        BackgroundLoops {
+            namespace: &self.namespace,
+            pod: "client",
+            container: "client",
+        }
     }
 
     fn expand(&self, line: &str) -> String {
@@ -188,7 +234,9 @@ impl Database {
     /// Runs kubectl, which must succeed.
     #[track_caller]
     pub(crate) fn kubectl(&self, line: &str) {
-        self.namespace.kubectl(&self.expand(line).split(' ').collect::<Vec<_>>()).ok();
+        self.namespace
+            .kubectl(&self.expand(line).split(' ').collect::<Vec<_>>())
+            .ok();
     }
 
     /// Applies the manifest again, which resets the replicas and the Service.
@@ -199,11 +247,22 @@ impl Database {
 
     /// Runs a command of the plugin once.
     pub(crate) fn try_run(&self, line: &str) -> CommandResult {
-        let result = self.namespace.stateful(&self.expand(line).split(' ').chain(["--yes"]).collect::<Vec<_>>());
+        let result = self.namespace.stateful(
+            &self
+                .expand(line)
+                .split(' ')
+                .chain(["--yes"])
+                .collect::<Vec<_>>(),
+        );
         println!(
             "  exit code {} {}",
             result.code,
-            result.stderr.split_once("error: ").unwrap_or_default().1.trim_end()
+            result
+                .stderr
+                .split_once("error: ")
+                .unwrap_or_default()
+                .1
+                .trim_end()
         );
         result
     }
@@ -211,17 +270,37 @@ impl Database {
     /// Runs a command of the plugin, which must succeed.
     #[track_caller]
     pub(crate) fn run(&self, line: &str) -> CommandResult {
-        self.namespace.changes(&self.expand(line).split(' ').chain(["--yes"]).collect::<Vec<_>>())
+        self.namespace.changes(
+            &self
+                .expand(line)
+                .split(' ')
+                .chain(["--yes"])
+                .collect::<Vec<_>>(),
+        )
     }
 
-    /// Sends a signal (`-KILL`) to a command at the first progress line that matches. Returns its output from there on.
-    pub(crate) fn interrupt(&self, line: &str, signal: &str, mut is_due: impl FnMut(&str) -> bool) -> String {
+    /// Sends a signal (`-KILL`) to a command at the first progress line that matches. Returns its
+    /// output from there on.
+    pub(crate) fn interrupt(
+        &self,
+        line: &str,
+        signal: &str,
+        mut is_due: impl FnMut(&str) -> bool,
+    ) -> String {
         eventually("a run that starts", || {
             let mut plugin = command("kubectl-stateful");
-            plugin.args(self.expand(line).split(' ')).args(["--yes", "-n", &self.namespace.name]);
+            plugin
+                .args(self.expand(line).split(' '))
+                .args(["--yes", "-n", &self.namespace.name]);
             let mut child = spawn(plugin.stdout(Stdio::null()).stderr(Stdio::piped()));
-            let (pid, stderr) = (child.id(), BufReader::new(child.stderr.take().expect("stderr")));
-            let mut lines = stderr.lines().map_while(Result::ok).inspect(|line| log(pid, line));
+            let (pid, stderr) = (
+                child.id(),
+                BufReader::new(child.stderr.take().expect("stderr")),
+            );
+            let mut lines = stderr
+                .lines()
+                .map_while(Result::ok)
+                .inspect(|line| log(pid, line));
             let mut before = Vec::new();
             let is_progress = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
             let mut recorded = lines.by_ref().inspect(|line| before.push(line.clone()));
@@ -230,7 +309,11 @@ impl Database {
                 println!("  {signal} at {step}");
             }
             let after = lines.collect::<Vec<_>>().join(" ");
-            if child.wait().expect("the plugin").code() == Some(4) { Err(before.join("\n")) } else { Ok(after) }
+            if child.wait().expect("the plugin").code() == Some(4) {
+                Err(before.join("\n"))
+            } else {
+                Ok(after)
+            }
         })
     }
 
@@ -238,26 +321,39 @@ impl Database {
     #[track_caller]
     pub(crate) fn kill_at(&self, line: &str, step: &str) {
         self.interrupt(line, "-KILL", |progress| progress.contains(step));
-        assert!(codes(&self.report()).contains(&"unfinished-run"), "{line} was not killed at {step}");
+        assert!(
+            codes(&self.report()).contains(&"unfinished-run"),
+            "{line} was not killed at {step}"
+        );
     }
 
-    /// Kills a command at its first step, and each `resume` at the step after that of the last kill.
+    /// Kills a command at its first step, and each `resume` at the step after that of the last
+    /// kill.
     pub(crate) fn kill_at_every_step(&self, first: &str) {
         let (mut line, mut last) = (first, 0);
         loop {
             self.interrupt(line, "-KILL", |progress| {
-                let step = progress.split('/').next().and_then(|step| step.parse().ok()).unwrap_or(0);
+                let step = progress
+                    .split('/')
+                    .next()
+                    .and_then(|step| step.parse().ok())
+                    .unwrap_or(0);
                 (step > last).then(|| last = step).is_some()
             });
             let report = self.report();
             if !codes(&report).contains(&"unfinished-run") {
                 return proves(format!("killed at {last} steps"));
             }
-            assert!(!short(&report).contains("stopped at step"), "{}", short(&report));
+            assert!(
+                !short(&report).contains("stopped at step"),
+                "{}",
+                short(&report)
+            );
             assert!(!codes(&report).contains(&"pvc-lost"), "{}", short(&report));
             // Until the failed primary is stopped, a failover starts again.
-            let is_outdated =
-                finding(&report, "unfinished-run")["next"].as_str().is_some_and(|next| next.contains("undo"));
+            let is_outdated = finding(&report, "unfinished-run")["next"]
+                .as_str()
+                .is_some_and(|next| next.contains("undo"));
             if is_outdated {
                 self.run("undo SET");
             }
@@ -268,10 +364,14 @@ impl Database {
     /// Types the `rebuild` that a screen has printed, and then the `cleanup` that this prints.
     #[track_caller]
     pub(crate) fn rebuild_as_printed(&self, screen: &str) {
-        let (rebuild, _) =
-            self.type_command(&self.printed(screen, "rebuild").unwrap_or_else(|| panic!("no rebuild: {screen}")));
+        let (rebuild, _) = self.type_command(
+            &self
+                .printed(screen, "rebuild")
+                .unwrap_or_else(|| panic!("no rebuild: {screen}")),
+        );
         assert_eq!(rebuild.code, 0, "{rebuild:?}");
-        let (cleanup, _) = self.type_command(&self.printed(&rebuild.stderr, "cleanup").expect("a cleanup"));
+        let (cleanup, _) =
+            self.type_command(&self.printed(&rebuild.stderr, "cleanup").expect("a cleanup"));
         assert_eq!(cleanup.code, 0, "{cleanup:?}");
         proves("rebuild and cleanup, as printed");
     }
@@ -300,7 +400,11 @@ impl Database {
     }
 
     pub(crate) fn node_of(&self, ordinal: u32) -> Node {
-        Node::new(&self.namespace.field(&format!("pod/{}", self.pod(ordinal)), "{.spec.nodeName}"))
+        Node::new(
+            &self
+                .namespace
+                .field(&format!("pod/{}", self.pod(ordinal)), "{.spec.nodeName}"),
+        )
     }
 
     pub(crate) fn pod(&self, ordinal: u32) -> String {
@@ -310,7 +414,9 @@ impl Database {
     /// Runs a script in the container of a member.
     #[track_caller]
     pub(crate) fn sh(&self, pod: &str, script: &str) {
-        self.namespace.exec_in(pod, self.engine.name, &["sh", "-c", script]).ok();
+        self.namespace
+            .exec_in(pod, self.engine.name, &["sh", "-c", script])
+            .ok();
     }
 
     /// Waits until the client has written this number of rows more.
@@ -338,12 +444,18 @@ impl Database {
     /// The arguments of the last command on a screen that has this text, without the namespace.
     pub(crate) fn printed(&self, screen: &str, text: &str) -> Option<String> {
         let end = format!(" -n {}", self.namespace.name);
-        let commands =
-            screen.split("kubectl stateful ").skip(1).filter_map(|rest| Some(rest.lines().next()?.split_once(&end)?.0));
-        commands.filter(|command| command.contains(text)).last().map(str::to_owned)
+        let commands = screen
+            .split("kubectl stateful ")
+            .skip(1)
+            .filter_map(|rest| Some(rest.lines().next()?.split_once(&end)?.0));
+        commands
+            .filter(|command| command.contains(text))
+            .last()
+            .map(str::to_owned)
     }
 
-    /// Types a command at a terminal, once, and confirms its plan. Returns how long it ran from then on.
+    /// Types a command at a terminal, once, and confirms its plan. Returns how long it ran from
+    /// then on.
     #[track_caller]
     pub(crate) fn type_command(&self, line: &str) -> (CommandResult, Duration) {
         let mut running = Running::at_terminal(&self.namespace, &[&self.expand(line)]);
@@ -361,18 +473,27 @@ impl Database {
     #[track_caller]
     pub(crate) fn wait_for_members(&self) -> Value {
         self.namespace.wait_for_ready_pods(self.engine.set, 3);
-        self.namespace.until(self.engine.set, "three members that respond", |report| {
-            report["head"]["ready"] == 3 && rows(report).iter().all(|row| row["role"]["value"].is_string())
-        })
+        self.namespace
+            .until(self.engine.set, "three members that respond", |report| {
+                report["head"]["ready"] == 3
+                    && rows(report)
+                        .iter()
+                        .all(|row| row["role"]["value"].is_string())
+            })
     }
 
     /// Runs the commands that `status` suggests for these findings, and returns their number.
     pub(crate) fn follow_suggestions(&self, wanted: &[&str]) -> usize {
         let report = self.report();
         let findings = report["findings"].as_array().expect("findings").iter();
-        let findings = findings.filter(|finding| wanted.iter().any(|code| finding["code"] == *code));
+        let findings =
+            findings.filter(|finding| wanted.iter().any(|code| finding["code"] == *code));
         let lines: BTreeSet<&str> = findings
-            .filter_map(|finding| finding["next"].as_str().or(finding["options"][0]["command"].as_str()))
+            .filter_map(|finding| {
+                finding["next"]
+                    .as_str()
+                    .or(finding["options"][0]["command"].as_str())
+            })
             .collect();
         for line in &lines {
             if let Some(arguments) = line.strip_prefix("kubectl stateful ") {
@@ -389,40 +510,73 @@ impl Database {
     #[track_caller]
     fn wait_for_primary(&self) -> String {
         self.namespace.wait_for_ready_pods(self.engine.set, 3);
-        let report = self.namespace.until(self.engine.set, "a primary with two connected replicas", |report| {
-            let replicates = |row: &&Value| row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64();
-            report["head"]["ready"] == 3
-                && report["head"]["primaries"]["value"][0].is_string()
-                && rows(report).iter().filter(replicates).count() == 2
-        });
+        let report = self.namespace.until(
+            self.engine.set,
+            "a primary with two connected replicas",
+            |report| {
+                let replicates = |row: &&Value| {
+                    row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64()
+                };
+                report["head"]["ready"] == 3
+                    && report["head"]["primaries"]["value"][0].is_string()
+                    && rows(report).iter().filter(replicates).count() == 2
+            },
+        );
         let leftovers = ["unfinished-run", "run-leftover", "member-fenced"];
-        assert!(!codes(&report).iter().any(|code| leftovers.contains(code)), "{}", short(&report));
-        report["head"]["primaries"]["value"][0].as_str().expect("a primary").to_owned()
+        assert!(
+            !codes(&report).iter().any(|code| leftovers.contains(code)),
+            "{}",
+            short(&report)
+        );
+        report["head"]["primaries"]["value"][0]
+            .as_str()
+            .expect("a primary")
+            .to_owned()
     }
 
-    /// Proves that the Service leads to a writable primary, that there never was a second one, and that every member has every
-    /// acknowledged write. Returns the primary.
+    /// Proves that the Service leads to a writable primary, that there never was a second one, and
+    /// that every member has every acknowledged write. Returns the primary.
     #[track_caller]
     pub(crate) fn assert_healthy(&self, after: &str) -> String {
-        let Engine { set, client, read, .. } = self.engine;
+        let Engine {
+            set, client, read, ..
+        } = self.engine;
         let primary = self.wait_for_primary();
         let selector = "{.spec.selector['statefulset.kubernetes.io/pod-name']}";
         if self.has_write_service {
-            assert_eq!(self.namespace.field(&format!("service/{set}-rw"), selector), primary, "{after}");
+            assert_eq!(
+                self.namespace.field(&format!("service/{set}-rw"), selector),
+                primary,
+                "{after}"
+            );
         }
         self.client().until_written(1);
         assert_eq!(find_split_brain(&self.client().seen()), None, "{after}");
         let acknowledged = self.client().acknowledged();
         for member in 0..3 {
             eventually(&format!("{after}: all writes on member {member}"), || {
-                let numbers = self.client().run(&format!("{client} -h {set}-{member}.{set} <<<'{read}' || true"));
-                let stored: BTreeSet<u64> = numbers.lines().filter_map(|line| line.parse().ok()).collect();
+                let numbers = self.client().run(&format!(
+                    "{client} -h {set}-{member}.{set} <<<'{read}' || true"
+                ));
+                let stored: BTreeSet<u64> = numbers
+                    .lines()
+                    .filter_map(|line| line.parse().ok())
+                    .collect();
                 let lost = acknowledged.difference(&stored).count();
-                let is_current = acknowledged.last().is_some_and(|last| stored.contains(last));
-                if is_current && lost <= self.failovers.get() { Ok(()) } else { Err(format!("{lost} are missing")) }
+                let is_current = acknowledged
+                    .last()
+                    .is_some_and(|last| stored.contains(last));
+                if is_current && lost <= self.failovers.get() {
+                    Ok(())
+                } else {
+                    Err(format!("{lost} are missing"))
+                }
             });
         }
-        proves(format!("{after}: {primary} is the only primary; {} writes checked", acknowledged.len()));
+        proves(format!(
+            "{after}: {primary} is the only primary; {} writes checked",
+            acknowledged.len()
+        ));
         primary
     }
 }

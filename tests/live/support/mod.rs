@@ -26,7 +26,9 @@ pub(crate) use api::{field, volume_state};
 pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
-pub(crate) use cluster::{ClusterObject, Node, enable_snapshots, load_image, load_supplied_image, network_volumes};
+pub(crate) use cluster::{
+    ClusterObject, Node, enable_snapshots, load_image, load_supplied_image, network_volumes,
+};
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
@@ -56,7 +58,8 @@ pub(crate) const READY: &str = "{.status.conditions[?@.type=='Ready'].status}";
 /// Maximum characters of output in a failure message.
 const MAX_OUTPUT_CHARS: usize = 2000;
 
-/// A namespace that is deleted at the end. A failed test leaves it to be examined, until the next one starts.
+/// A namespace that is deleted at the end. A failed test leaves it to be examined, until the next
+/// one starts.
 pub(crate) struct Namespace {
     /// A flag for every command that queries the members, if their client starts slowly.
     pub(crate) probe_timeout: Option<&'static str>,
@@ -85,14 +88,23 @@ impl CommandResult {
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         };
-        log(pid, &format!("exit code {}\n{}", result.code, result.combined()));
+        log(
+            pid,
+            &format!("exit code {}\n{}", result.code, result.combined()),
+        );
         result
     }
 
     /// Fails the test unless the command succeeded.
     #[track_caller]
     pub(crate) fn ok(self) -> String {
-        assert_eq!(self.code, 0, "stdout: {}\nstderr: {}", truncate(&self.stdout), truncate(&self.stderr));
+        assert_eq!(
+            self.code,
+            0,
+            "stdout: {}\nstderr: {}",
+            truncate(&self.stdout),
+            truncate(&self.stderr)
+        );
         self.stdout
     }
 
@@ -124,12 +136,20 @@ pub(crate) fn proves(what: impl std::fmt::Display) {
 
 /// Prepares a command with this build of the program first on PATH, where kubectl finds plugins.
 pub(crate) fn command(program: &str) -> Command {
-    assert!(std::env::var_os("KUBECONFIG").is_some(), "no cluster: run these tests with `tests/live/run`");
+    assert!(
+        std::env::var_os("KUBECONFIG").is_some(),
+        "no cluster: run these tests with `tests/live/run`"
+    );
     let plugin = PathBuf::from(env!("CARGO_BIN_EXE_kubectl-stateful"));
     let mut path = vec![plugin.parent().expect("a folder").to_owned()];
-    path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    path.extend(std::env::split_paths(
+        &std::env::var_os("PATH").unwrap_or_default(),
+    ));
     let mut command = Command::new(program);
-    command.env("PATH", std::env::join_paths(path).expect("a path")).env_remove("COLUMNS").stdin(Stdio::null());
+    command
+        .env("PATH", std::env::join_paths(path).expect("a path"))
+        .env_remove("COLUMNS")
+        .stdin(Stdio::null());
     // Keeps the journals out of the home directory of the user.
     command.env("XDG_STATE_HOME", env!("CARGO_TARGET_TMPDIR"));
     command
@@ -142,25 +162,41 @@ pub(crate) fn run(program: &str, arguments: &[&str]) -> CommandResult {
 
 /// Starts a command, and logs it.
 fn spawn(command: &mut Command) -> Child {
-    let words = [command.get_program()].into_iter().chain(command.get_args());
+    let words = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args());
     let line = shell_words::join(words.map(|word| word.to_string_lossy()));
-    let child = command.spawn().unwrap_or_else(|error| panic!("{line}: {error}"));
+    let child = command
+        .spawn()
+        .unwrap_or_else(|error| panic!("{line}: {error}"));
     log(child.id(), &format!("$ {line}"));
     child
 }
 
-/// Appends a command or its output to the file `LIVE_COMMAND_LOG`, which `tests/live/run` keeps if the test fails.
-#[expect(clippy::disallowed_methods, reason = "the time is compared with the logs of the cluster")]
+/// Appends a command or its output to the file `LIVE_COMMAND_LOG`, which `tests/live/run` keeps if
+/// the test fails.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the time is compared with the logs of the cluster"
+)]
 fn log(pid: u32, text: &str) {
     if let Some(path) = std::env::var_os("LIVE_COMMAND_LOG") {
-        let mut file = std::fs::File::options().create(true).append(true).open(path).expect("a log");
-        let entry = format!("{:.3} [{pid}] {}\n", jiff::Timestamp::now(), text.trim_end());
+        let mut file = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .expect("a log");
+        let entry = format!(
+            "{:.3} [{pid}] {}\n",
+            jiff::Timestamp::now(),
+            text.trim_end()
+        );
         file.write_all(entry.as_bytes()).expect("a log");
     }
 }
 
-/// Repeats `check` until it succeeds, and fails with its last error after the timeout. A report takes 0.4 s of CPU time, so the pause grows with
-/// the duration of the check and of the wait.
+/// Repeats `check` until it succeeds, and fails with its last error after the timeout. A report
+/// takes 0.4 s of CPU time, so the pause grows with the duration of the check and of the wait.
 #[track_caller]
 pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
@@ -174,11 +210,18 @@ pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, Str
                 return found;
             }
             Err(seen) if began.elapsed() > WAIT_TIMEOUT => {
-                panic!("{what}: not within {WAIT_TIMEOUT:?}; last seen: {}", truncate(&seen));
+                panic!(
+                    "{what}: not within {WAIT_TIMEOUT:?}; last seen: {}",
+                    truncate(&seen)
+                );
             }
             Err(_) => {
                 let cost = checked.elapsed();
-                std::thread::sleep((cost * 2 + began.elapsed() / 5).min(cost * 10).clamp(PAUSE, MAX_PAUSE));
+                std::thread::sleep(
+                    (cost * 2 + began.elapsed() / 5)
+                        .min(cost * 10)
+                        .clamp(PAUSE, MAX_PAUSE),
+                );
             }
         }
     }
@@ -192,25 +235,44 @@ impl Namespace {
         let name = format!("live-{test}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
-        Self { probe_timeout: None, name, kubeconfig: OnceLock::new() }
+        Self {
+            probe_timeout: None,
+            name,
+            kubeconfig: OnceLock::new(),
+        }
     }
 
     /// Runs kubectl in the namespace.
     pub(crate) fn kubectl(&self, arguments: &[&str]) -> CommandResult {
-        let arguments: Vec<&str> = ["-n", &self.name].into_iter().chain(arguments.iter().copied()).collect();
+        let arguments: Vec<&str> = ["-n", &self.name]
+            .into_iter()
+            .chain(arguments.iter().copied())
+            .collect();
         run("kubectl", &arguments)
     }
 
     /// Applies a manifest.
     #[track_caller]
     pub(crate) fn apply(&self, manifest: &str) {
-        let write =
-            |child: &mut Child| child.stdin.take().expect("stdin").write_all(manifest.as_bytes()).expect("write");
-        CommandResult::of(command("kubectl").args(["-n", &self.name, "apply", "-f", "-"]).stdin(Stdio::piped()), write)
-            .ok();
+        let write = |child: &mut Child| {
+            child
+                .stdin
+                .take()
+                .expect("stdin")
+                .write_all(manifest.as_bytes())
+                .expect("write")
+        };
+        CommandResult::of(
+            command("kubectl")
+                .args(["-n", &self.name, "apply", "-f", "-"])
+                .stdin(Stdio::piped()),
+            write,
+        )
+        .ok();
     }
 
-    /// Applies a workload, and waits until this number of members is ready. A report would need the CPU to probe them, while they need it to start.
+    /// Applies a workload, and waits until this number of members is ready. A report would need the
+    /// CPU to probe them, while they need it to start.
     #[track_caller]
     pub(crate) fn start(&self, manifest: &str, set: &str, members: u32) {
         self.apply(manifest);
@@ -224,7 +286,13 @@ impl Namespace {
         // Unlike a loop, kubectl needs CPU time only to start.
         if self.field(&set, "{.status.readyReplicas}") != members.to_string() {
             let ready = format!("--for=jsonpath={{.status.readyReplicas}}={members}");
-            self.kubectl(&["wait", &set, &ready, &format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs())]).ok();
+            self.kubectl(&[
+                "wait",
+                &set,
+                &ready,
+                &format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs()),
+            ])
+            .ok();
         }
     }
 
@@ -240,20 +308,29 @@ impl Namespace {
     /// Waits until a pod has been replaced by one without a node. In between, there is none.
     #[track_caller]
     pub(crate) fn until_unscheduled(&self, pod: &str) {
-        self.until_field(&format!("pod/{pod}"), "{.status.phase}{.spec.nodeName}", "Pending");
+        self.until_field(
+            &format!("pod/{pod}"),
+            "{.status.phase}{.spec.nodeName}",
+            "Pending",
+        );
     }
 
     /// Applies a JSON merge patch.
     #[track_caller]
     pub(crate) fn patch(&self, object: &str, patch: &str) {
-        self.kubectl(&["patch", object, "--type=merge", "-p", patch]).ok();
+        self.kubectl(&["patch", object, "--type=merge", "-p", patch])
+            .ok();
     }
 
-    /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run; [`Running`] uses it.
+    /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run;
+    /// [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
         let timeout = self.probe_timeout.filter(|_| arguments[0] != "undo");
         CommandResult::of(
-            self.program("kubectl-stateful").args(arguments).args(timeout).args(["-n", &self.name]),
+            self.program("kubectl-stateful")
+                .args(arguments)
+                .args(timeout)
+                .args(["-n", &self.name]),
             |_| (),
         )
     }
@@ -262,24 +339,36 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn console(&self, arguments: &[&str]) -> String {
         let mut program = self.program("kubectl-stateful");
-        program.args(["exec", "-n", &self.name]).args(self.probe_timeout).args(arguments);
-        CommandResult::of(&mut program, |_| ()).ok().trim().to_owned()
+        program
+            .args(["exec", "-n", &self.name])
+            .args(self.probe_timeout)
+            .args(arguments);
+        CommandResult::of(&mut program, |_| ())
+            .ok()
+            .trim()
+            .to_owned()
     }
 
     /// Returns the report for the database of a StatefulSet.
     #[track_caller]
     pub(crate) fn report(&self, set: &str, flags: &[&str]) -> Value {
-        self.try_report(set, flags).unwrap_or_else(|seen| panic!("no report: {}", truncate(&seen)))
+        self.try_report(set, flags)
+            .unwrap_or_else(|seen| panic!("no report: {}", truncate(&seen)))
     }
 
     fn try_report(&self, set: &str, flags: &[&str]) -> Result<Value, String> {
-        let arguments: Vec<&str> = ["status", set, "-o", "json"].into_iter().chain(flags.iter().copied()).collect();
+        let arguments: Vec<&str> = ["status", set, "-o", "json"]
+            .into_iter()
+            .chain(flags.iter().copied())
+            .collect();
         let result = self.stateful(&arguments);
         let json: Result<Value, _> = serde_json::from_str(&result.stdout);
-        json.map(|list| database_report(&list)).map_err(|error| format!("{error}: {}", result.combined()))
+        json.map(|list| database_report(&list))
+            .map_err(|error| format!("{error}: {}", result.combined()))
     }
 
-    /// Waits until the report for the database of a StatefulSet fulfils a condition, and returns it.
+    /// Waits until the report for the database of a StatefulSet fulfils a condition, and returns
+    /// it.
     #[track_caller]
     pub(crate) fn until(&self, set: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         self.until_with(set, &[], what, holds)
@@ -287,10 +376,20 @@ impl Namespace {
 
     /// The same with more flags.
     #[track_caller]
-    pub(crate) fn until_with(&self, set: &str, flags: &[&str], what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn until_with(
+        &self,
+        set: &str,
+        flags: &[&str],
+        what: &str,
+        holds: impl Fn(&Value) -> bool,
+    ) -> Value {
         eventually(what, || {
             let report = self.try_report(set, flags)?;
-            if holds(&report) { Ok(report) } else { Err(short(&report)) }
+            if holds(&report) {
+                Ok(report)
+            } else {
+                Err(short(&report))
+            }
         })
     }
 
@@ -304,7 +403,9 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn until_ready(&self, set: &str, members: u32) -> Value {
         self.wait_for_ready_pods(set, members);
-        self.until(set, "members that are ready", |report| report["head"]["ready"] == members)
+        self.until(set, "members that are ready", |report| {
+            report["head"]["ready"] == members
+        })
     }
 
     /// Returns the output of `status`; prints it if `LIVE_SCREENS=1` is set.
@@ -315,35 +416,60 @@ impl Namespace {
         screen
     }
 
-    /// Proves that the lists have one line for the database, and waits until it begins with these cells.
+    /// Proves that the lists have one line for the database, and waits until it begins with these
+    /// cells.
     #[track_caller]
     pub(crate) fn is_listed_as(&self, cells: &str) {
         // Without probes: the terminating pods of an earlier test may not respond.
         let all = run("kubectl-stateful", &["status", "-A"]).ok();
-        assert_eq!(all.lines().filter(|line| line.starts_with(&format!("{} ", self.name))).count(), 1, "{all}");
+        assert_eq!(
+            all.lines()
+                .filter(|line| line.starts_with(&format!("{} ", self.name)))
+                .count(),
+            1,
+            "{all}"
+        );
         eventually(cells, || {
             let list = self.stateful(&["status", "--probe", "--probe-timeout", "60s"]);
-            let words: Vec<&str> = list.stdout.lines().skip(1).flat_map(str::split_whitespace).collect();
-            if words.join(" ").starts_with(cells) { Ok(()) } else { Err(list.combined()) }
+            let words: Vec<&str> = list
+                .stdout
+                .lines()
+                .skip(1)
+                .flat_map(str::split_whitespace)
+                .collect();
+            if words.join(" ").starts_with(cells) {
+                Ok(())
+            } else {
+                Err(list.combined())
+            }
         });
     }
 
     /// Runs SQL in a pod.
     #[track_caller]
     pub(crate) fn sql(&self, pod: &str, statement: &str) -> String {
-        self.exec(pod, &["psql", "-U", "postgres", "-XAtqc", statement]).ok()
+        self.exec(pod, &["psql", "-U", "postgres", "-XAtqc", statement])
+            .ok()
     }
 }
 
-/// Combines the items of a list, one for each StatefulSet of a database: their rows, findings and ready pods.
+/// Combines the items of a list, one for each StatefulSet of a database: their rows, findings and
+/// ready pods.
 fn database_report(list: &Value) -> Value {
     let mut report = list["items"][0].clone();
     for other in list["items"].as_array().into_iter().flatten().skip(1) {
         for field in ["rows", "findings"] {
-            report[field] =
-                [&report, other].iter().filter_map(|one| one[field].as_array()).flatten().cloned().collect();
+            report[field] = [&report, other]
+                .iter()
+                .filter_map(|one| one[field].as_array())
+                .flatten()
+                .cloned()
+                .collect();
         }
-        let ready: Option<u64> = [&report, other].iter().map(|one| one["head"]["ready"].as_u64()).sum();
+        let ready: Option<u64> = [&report, other]
+            .iter()
+            .map(|one| one["head"]["ready"].as_u64())
+            .sum();
         report["head"]["ready"] = ready.into();
     }
     report
@@ -355,9 +481,24 @@ impl Drop for Namespace {
             return;
         }
         // Servers and clients would otherwise use CPU time during their whole grace period.
-        self.kubectl(&["delete", "statefulsets,pods", "--all", "--grace-period=1", "--wait=false"]);
+        self.kubectl(&[
+            "delete",
+            "statefulsets,pods",
+            "--all",
+            "--grace-period=1",
+            "--wait=false",
+        ]);
         // The PVs are deleted with their PVCs; no test needs to wait for that.
-        run("kubectl", &["delete", "namespace", &self.name, "--wait=false", "--ignore-not-found"]);
+        run(
+            "kubectl",
+            &[
+                "delete",
+                "namespace",
+                &self.name,
+                "--wait=false",
+                "--ignore-not-found",
+            ],
+        );
     }
 }
 
@@ -372,11 +513,16 @@ pub(crate) fn run_suggestion(finding: &Value) -> String {
 
 /// Reads a manifest, which the demo uses, too.
 pub(crate) fn workload(name: &str) -> String {
-    let path = format!("{}/tests/cluster/workloads/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/tests/cluster/workloads/{name}.yaml",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let manifest = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
     OTHER_IMAGE
         .get()
-        .map_or(manifest.clone(), |(usual, other)| manifest.replace(&format!("/{usual}\n"), &format!("/{other}\n")))
+        .map_or(manifest.clone(), |(usual, other)| {
+            manifest.replace(&format!("/{usual}\n"), &format!("/{other}\n"))
+        })
 }
 
 /// Each test has a process of its own.
@@ -385,10 +531,13 @@ static OTHER_IMAGE: OnceLock<(&str, &str)> = OnceLock::new();
 /// Gives all workloads of this test another version of an image.
 pub(crate) fn use_image(usual: &'static str, other: &'static str) {
     load_image(other);
-    OTHER_IMAGE.set((usual, other)).expect("one test in each process");
+    OTHER_IMAGE
+        .set((usual, other))
+        .expect("one test in each process");
 }
 
-/// Returns a StatefulSet of busybox pods: they start quickly, and have one small volume each. `extra` is added to the spec.
+/// Returns a StatefulSet of busybox pods: they start quickly, and have one small volume each.
+/// `extra` is added to the spec.
 pub(crate) fn plain_set(name: &str, replicas: u32, extra: &str) -> String {
     format!(
         "

@@ -1,5 +1,6 @@
-//! A proxy to the API server that injects a fault into one of the changing requests. Commands in containers count as changing requests. Plain
-//! HTTP, in front of `kubectl proxy`, with one connection for each request.
+//! A proxy to the API server that injects a fault into one of the changing requests. Commands in
+//! containers count as changing requests. Plain HTTP, in front of `kubectl proxy`, with one
+//! connection for each request.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -35,8 +36,15 @@ impl KubectlProxy {
             // By default it rejects exec requests.
             command("kubectl").args(["proxy", "--port=0", "--reject-paths=^$"]).stdout(Stdio::piped()).spawn().expect("kubectl proxy");
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("stdout")).read_line(&mut line).expect("a line");
-        let address = line.trim().rsplit(' ').next().expect("an address").to_owned();
+        BufReader::new(child.stdout.take().expect("stdout"))
+            .read_line(&mut line)
+            .expect("a line");
+        let address = line
+            .trim()
+            .rsplit(' ')
+            .next()
+            .expect("an address")
+            .to_owned();
         Self { child, address }
     }
 }
@@ -87,15 +95,20 @@ impl Proxy {
     /// Returns a kubeconfig for this proxy.
     pub(crate) fn kubeconfig(&self) -> String {
         format!(
-            "apiVersion: v1\nkind: Config\ncurrent-context: a\ncontexts: [{{name: a, context: {{cluster: a, user: a}}}}]\n\
-             clusters: [{{name: a, cluster: {{server: \"http://127.0.0.1:{}\"}}}}]\nusers: [{{name: a, user: {{}}}}]\n",
+            "apiVersion: v1\nkind: Config\n\
+             current-context: a\ncontexts: [{{name: a, context: {{cluster: a, user: a}}}}]\n\
+             clusters: [{{name: a, cluster: {{server: \"http://127.0.0.1:{}\"}}}}]\n\
+             users: [{{name: a, user: {{}}}}]\n",
             self.port
         )
     }
 
     /// Resets the counter, and sets the fault for the changing request with this number, from 1.
     pub(crate) fn set_fault(&self, fault: Option<(u32, Fault)>) {
-        *lock(&self.state) = State { fault, ..State::default() };
+        *lock(&self.state) = State {
+            fault,
+            ..State::default()
+        };
     }
 
     /// Sets the process ID of the client.
@@ -136,7 +149,10 @@ impl Request {
             if let Some(value) = lower.strip_prefix("content-length:") {
                 length = value.trim().parse().ok()?;
             }
-            assert!(!lower.starts_with("transfer-encoding:"), "a body of unknown length");
+            assert!(
+                !lower.starts_with("transfer-encoding:"),
+                "a body of unknown length"
+            );
             if !lower.starts_with("connection:") {
                 head.push_str(&line);
             }
@@ -144,7 +160,10 @@ impl Request {
         let mut body = vec![0; length];
         reader.read_exact(&mut body).ok()?;
         let then = if upgrades(&head) { "Upgrade" } else { "close" };
-        Some(Self { head: format!("{head}Connection: {then}\r\n\r\n"), body })
+        Some(Self {
+            head: format!("{head}Connection: {then}\r\n\r\n"),
+            body,
+        })
     }
 
     fn changes(&self) -> bool {
@@ -154,7 +173,10 @@ impl Request {
 
     fn forward(&self, upstream: &str) -> Option<Vec<u8>> {
         let mut server = TcpStream::connect(upstream).ok()?;
-        server.write_all(self.head.as_bytes()).and_then(|()| server.write_all(&self.body)).ok()?;
+        server
+            .write_all(self.head.as_bytes())
+            .and_then(|()| server.write_all(&self.body))
+            .ok()?;
         let mut answer = Vec::new();
         server.read_to_end(&mut answer).ok()?;
         Some(answer)
@@ -162,8 +184,14 @@ impl Request {
 }
 
 fn serve(mut client: TcpStream, upstream: &str, state: &Mutex<State>) {
-    let Some(request) = Request::read(&client) else { return };
-    let fault = if request.changes() { count(state) } else { None };
+    let Some(request) = Request::read(&client) else {
+        return;
+    };
+    let fault = if request.changes() {
+        count(state)
+    } else {
+        None
+    };
     if upgrades(&request.head) {
         forward_exec(client, &request, upstream, state, fault);
         return;
@@ -198,17 +226,27 @@ fn upgrades(head: &str) -> bool {
 const CUT_OFF: Duration = Duration::from_millis(300);
 
 /// Forwards a command, or injects the fault.
-fn forward_exec(mut client: TcpStream, request: &Request, upstream: &str, state: &Mutex<State>, fault: Option<Fault>) {
+fn forward_exec(
+    mut client: TcpStream,
+    request: &Request,
+    upstream: &str,
+    state: &Mutex<State>,
+    fault: Option<Fault>,
+) {
     match fault {
         Some(Fault::Refused) => return,
         Some(Fault::KilledBefore) => return kill(state),
         Some(Fault::AnswerLost | Fault::KilledAfter) | None => {}
     }
-    let Ok(mut server) = TcpStream::connect(upstream) else { return };
+    let Ok(mut server) = TcpStream::connect(upstream) else {
+        return;
+    };
     if server.write_all(request.head.as_bytes()).is_err() {
         return;
     }
-    let (Ok(mut up), Ok(mut down)) = (client.try_clone(), server.try_clone()) else { return };
+    let (Ok(mut up), Ok(mut down)) = (client.try_clone(), server.try_clone()) else {
+        return;
+    };
     let upward = thread::spawn(move || {
         // Either side may close first.
         let _ = std::io::copy(&mut up, &mut server);
@@ -240,7 +278,10 @@ fn forward_exec(mut client: TcpStream, request: &Request, upstream: &str, state:
 fn count(state: &Mutex<State>) -> Option<Fault> {
     let mut state = lock(state);
     state.seen += 1;
-    let fault = state.fault.filter(|(at, _)| *at == state.seen).map(|(_, fault)| fault);
+    let fault = state
+        .fault
+        .filter(|(at, _)| *at == state.seen)
+        .map(|(_, fault)| fault);
     state.happened |= fault.is_some();
     fault
 }

@@ -10,9 +10,14 @@ use super::{ClusterObject, Namespace, command, run};
 /// Returns a role of docs/rbac.md: `status` for `kubectl-stateful-status`.
 #[track_caller]
 fn documented(name: &str) -> Value {
-    let blocks = include_str!("../../../docs/rbac.md").split("```").filter_map(|block| block.strip_prefix("yaml\n"));
-    let mut roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).expect("roles"));
-    roles.find(|role| role["metadata"]["name"] == format!("kubectl-stateful-{name}")).expect("a documented role")
+    let blocks = include_str!("../../../docs/rbac.md")
+        .split("```")
+        .filter_map(|block| block.strip_prefix("yaml\n"));
+    let mut roles =
+        blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).expect("roles"));
+    roles
+        .find(|role| role["metadata"]["name"] == format!("kubectl-stateful-{name}"))
+        .expect("a documented role")
 }
 
 impl Namespace {
@@ -25,10 +30,31 @@ impl Namespace {
             manifest["metadata"]["name"] = name.as_str().into();
             self.apply(&manifest.to_string());
             if manifest["kind"] == "Role" {
-                self.kubectl(&["create", "rolebinding", &name, "--role", &name, "--user", user]).ok();
+                self.kubectl(&[
+                    "create",
+                    "rolebinding",
+                    &name,
+                    "--role",
+                    &name,
+                    "--user",
+                    user,
+                ])
+                .ok();
             } else {
-                self.kubectl(&["create", "clusterrolebinding", &name, "--clusterrole", &name, "--user", user]).ok();
-                objects.extend(["clusterrole", "clusterrolebinding"].map(|kind| ClusterObject::new(kind, &name)));
+                self.kubectl(&[
+                    "create",
+                    "clusterrolebinding",
+                    &name,
+                    "--clusterrole",
+                    &name,
+                    "--user",
+                    user,
+                ])
+                .ok();
+                objects.extend(
+                    ["clusterrole", "clusterrolebinding"]
+                        .map(|kind| ClusterObject::new(kind, &name)),
+                );
             }
         }
         objects
@@ -37,13 +63,28 @@ impl Namespace {
     /// From now on, the program has only the roles for `status`, those for all changes, and these.
     #[track_caller]
     pub(crate) fn restrict_to(&self, roles: &[&str]) -> Vec<ClusterObject> {
-        let config = run("kubectl", &["config", "view", "--raw", "--minify", "--flatten", "-o", "json"]).ok();
+        let config = run(
+            "kubectl",
+            &[
+                "config",
+                "view",
+                "--raw",
+                "--minify",
+                "--flatten",
+                "-o",
+                "json",
+            ],
+        )
+        .ok();
         let mut config: Value = serde_json::from_str(&config).expect("a kubeconfig");
         config["users"][0]["user"]["as"] = "restricted".into();
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{}.kubeconfig", self.name));
         std::fs::write(&path, config.to_string()).expect("a kubeconfig");
         self.kubeconfig.set(path).expect("one restricted user");
-        self.grant("restricted", &[&["status", "status-cluster", "change", "journal"], roles].concat())
+        self.grant(
+            "restricted",
+            &[&["status", "status-cluster", "change", "journal"], roles].concat(),
+        )
     }
 
     /// Prepares a command that starts the program.

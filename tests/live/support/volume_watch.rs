@@ -18,12 +18,32 @@ pub(crate) struct VolumeWatch<'n> {
 impl<'n> VolumeWatch<'n> {
     pub(crate) fn begin(namespace: &'n Namespace) -> Self {
         let watchers = ["persistentvolumes", "pods"].map(|kind| {
-            let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{}-{kind}.json", namespace.name));
+            let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
+                .join(format!("{}-{kind}.json", namespace.name));
             let file = File::create(&path).expect("a file");
-            let watch = ["get", kind, "-n", &namespace.name, "-o", "json", "--watch", "--output-watch-events"];
-            (command("kubectl").args(watch).stdout(Stdio::from(file)).spawn().expect("kubectl"), path)
+            let watch = [
+                "get",
+                kind,
+                "-n",
+                &namespace.name,
+                "-o",
+                "json",
+                "--watch",
+                "--output-watch-events",
+            ];
+            (
+                command("kubectl")
+                    .args(watch)
+                    .stdout(Stdio::from(file))
+                    .spawn()
+                    .expect("kubectl"),
+                path,
+            )
         });
-        Self { namespace, watchers: watchers.into() }
+        Self {
+            namespace,
+            watchers: watchers.into(),
+        }
     }
 
     /// Stops, and returns the number of states. Fails if the data was at risk in one of them.
@@ -37,7 +57,11 @@ impl<'n> VolumeWatch<'n> {
             watcher.wait().expect("kubectl");
             let text = std::fs::read_to_string(path).expect("the recorded changes");
             // The last line may be incomplete.
-            events.extend(Deserializer::from_str(&text).into_iter::<Value>().map_while(Result::ok));
+            events.extend(
+                Deserializer::from_str(&text)
+                    .into_iter::<Value>()
+                    .map_while(Result::ok),
+            );
         }
         let states = events.len();
         assert_eq!(broken(&self.namespace.name, events), None);
@@ -57,7 +81,10 @@ impl Drop for VolumeWatch<'_> {
 }
 
 fn text<'v>(object: &'v Value, path: &str) -> &'v str {
-    object.pointer(path).and_then(Value::as_str).unwrap_or_default()
+    object
+        .pointer(path)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// The state after some of the changes.
@@ -73,12 +100,15 @@ struct State {
 
 impl State {
     fn change(&mut self, namespace: &str, event: &Value) {
-        let (object, name) = (&event["object"], text(&event["object"], "/metadata/name").to_owned());
+        let (object, name) = (
+            &event["object"],
+            text(&event["object"], "/metadata/name").to_owned(),
+        );
         let is_gone = event["type"] == "DELETED";
         if object["kind"] == "PersistentVolume" {
             let claim = text(object, "/spec/claimRef/name");
-            let is_members =
-                text(object, "/spec/claimRef/namespace") == namespace && !claim.starts_with("kubectl-stateful-");
+            let is_members = text(object, "/spec/claimRef/namespace") == namespace
+                && !claim.starts_with("kubectl-stateful-");
             if is_members && text(object, "/status/phase") == "Bound" {
                 self.data.insert(claim.to_owned(), name.clone());
             }
@@ -89,8 +119,15 @@ impl State {
             };
             return;
         }
-        let statuses = object.pointer("/status/containerStatuses").and_then(Value::as_array);
-        if is_gone || !statuses.into_iter().flatten().any(|one| one["state"].get("running").is_some()) {
+        let statuses = object
+            .pointer("/status/containerStatuses")
+            .and_then(Value::as_array);
+        if is_gone
+            || !statuses
+                .into_iter()
+                .flatten()
+                .any(|one| one["state"].get("running").is_some())
+        {
             self.writers.remove(&name);
         } else if !self.writers.contains_key(&name) {
             let written = self.written_by(namespace, object);
@@ -100,14 +137,21 @@ impl State {
 
     /// Names the PVs that a pod can write to.
     fn written_by(&self, namespace: &str, pod: &Value) -> BTreeSet<String> {
-        let list = |path: &str| pod.pointer(path).and_then(Value::as_array).cloned().unwrap_or_default();
+        let list = |path: &str| {
+            pod.pointer(path)
+                .and_then(Value::as_array)
+                .cloned()
+                .unwrap_or_default()
+        };
         let mounts: Vec<Value> = list("/spec/containers")
             .iter()
             .filter_map(|one| one["volumeMounts"].as_array().cloned())
             .flatten()
             .collect();
         let writes = |volume: &Value| {
-            mounts.iter().any(|mount| mount["name"] == volume["name"] && mount["readOnly"] != json!(true))
+            mounts
+                .iter()
+                .any(|mount| mount["name"] == volume["name"] && mount["readOnly"] != json!(true))
         };
         let claims: Vec<String> = list("/spec/volumes")
             .iter()
@@ -120,7 +164,11 @@ impl State {
                 && claims.iter().any(|claim| claim == of("name"))
                 && text(volume, "/status/phase") == "Bound"
         };
-        self.volumes.iter().filter(|(_, volume)| is_its(volume)).map(|(name, _)| name.clone()).collect()
+        self.volumes
+            .iter()
+            .filter(|(_, volume)| is_its(volume))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Describes the risk; `None` if there is none.
@@ -129,42 +177,66 @@ impl State {
             let Some(volume) = self.volumes.get(name) else {
                 return Some(format!("{name} was deleted, with the data of {claim}"));
             };
-            let (phase, policy) = (text(volume, "/status/phase"), text(volume, "/spec/persistentVolumeReclaimPolicy"));
+            let (phase, policy) = (
+                text(volume, "/status/phase"),
+                text(volume, "/spec/persistentVolumeReclaimPolicy"),
+            );
             if volume["spec"]["claimRef"].is_null() {
-                return Some(format!("{name} with the data of {claim} can be bound to any PVC"));
+                return Some(format!(
+                    "{name} with the data of {claim} can be bound to any PVC"
+                ));
             }
             if policy != "Retain" && phase != "Bound" {
-                return Some(format!("{name} with the data of {claim} is {phase}, and will be deleted"));
+                return Some(format!(
+                    "{name} with the data of {claim} is {phase}, and will be deleted"
+                ));
             }
         }
-        let mut all = self.writers.iter().flat_map(|(pod, volumes)| volumes.iter().map(move |volume| (volume, pod)));
+        let mut all = self
+            .writers
+            .iter()
+            .flat_map(|(pod, volumes)| volumes.iter().map(move |volume| (volume, pod)));
         let mut seen = BTreeMap::new();
         all.find_map(|(volume, pod)| {
-            seen.insert(volume, pod).map(|other| format!("{other} and {pod} can both write to {volume}"))
+            seen.insert(volume, pod)
+                .map(|other| format!("{other} and {pod} can both write to {volume}"))
         })
     }
 }
 
-/// Finds the first state in which data was at risk: its PV was deleted, will be deleted, or can be bound to any PVC; or two running pods can
-/// write to it. Sorts the changes by resource version.
+/// Finds the first state in which data was at risk: its PV was deleted, will be deleted, or can be
+/// bound to any PVC; or two running pods can write to it. Sorts the changes by resource version.
 fn broken(namespace: &str, mut events: Vec<Value>) -> Option<String> {
-    let version = |event: &Value| text(&event["object"], "/metadata/resourceVersion").parse().unwrap_or(0_u64);
+    let version = |event: &Value| {
+        text(&event["object"], "/metadata/resourceVersion")
+            .parse()
+            .unwrap_or(0_u64)
+    };
     events.sort_by_key(version);
     let mut state = State::default();
     events.iter().find_map(|event| {
         state.change(namespace, event);
-        state.broken().map(|what| format!("at version {}: {what}", version(event)))
+        state
+            .broken()
+            .map(|what| format!("at version {}: {what}", version(event)))
     })
 }
 
 #[test]
 fn data_at_risk_is_detected() {
     let volume = |version: u32, name: &str, claim: &str, phase: &str, policy: &str| {
-        json!({"type": "MODIFIED", "object": {
-            "kind": "PersistentVolume", "metadata": {"name": name, "resourceVersion": version.to_string()},
-            "spec": {"claimRef": {"namespace": "shop", "name": claim}, "persistentVolumeReclaimPolicy": policy},
-            "status": {"phase": phase},
-        }})
+        json!({
+            "type": "MODIFIED",
+            "object": {
+                "kind": "PersistentVolume",
+                "metadata": {"name": name, "resourceVersion": version.to_string()},
+                "spec": {
+                    "claimRef": {"namespace": "shop", "name": claim},
+                    "persistentVolumeReclaimPolicy": policy,
+                },
+                "status": {"phase": phase},
+            },
+        })
     };
     let pod = |version: u32, name: &str, claim: &str, state: &str| {
         json!({"type": "MODIFIED", "object": {
@@ -192,11 +264,20 @@ fn data_at_risk_is_detected() {
         volume(9, "new", "data-db-2", "Bound", "Delete"),
     ];
     assert_eq!(broken("shop", moved.to_vec()), None);
-    let gone = json!({"type": "DELETED", "object": volume(3, "old", "data-db-2", "Released", "Retain")["object"]});
+    let gone = json!({
+        "type": "DELETED",
+        "object": volume(3, "old", "data-db-2", "Released", "Retain")["object"],
+    });
     let mut free = volume(3, "old", "data-db-2", "Available", "Retain");
     free["object"]["spec"]["claimRef"] = Value::Null;
     for (events, expected) in [
-        (vec![bound.clone(), volume(2, "old", "data-db-2", "Released", "Delete")], "is Released, and will be deleted"),
+        (
+            vec![
+                bound.clone(),
+                volume(2, "old", "data-db-2", "Released", "Delete"),
+            ],
+            "is Released, and will be deleted",
+        ),
         (vec![bound, kept.clone(), free], "can be bound to any PVC"),
         (vec![kept.clone(), gone], "was deleted"),
         (

@@ -28,10 +28,20 @@ const RUN_ID: &str = "20261220-030952-056";
 fn command_lines() -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for (_, page) in pages() {
-        let code = page.split("```").enumerate().flat_map(|(at, text)| -> Vec<&str> {
-            if at % 2 == 1 { text.lines().collect() } else { text.split('`').skip(1).step_by(2).collect() }
-        });
-        lines.extend(code.map(|line| line.trim().replace('\n', " ")).filter(|line| line.starts_with("kubectl ")));
+        let code = page
+            .split("```")
+            .enumerate()
+            .flat_map(|(at, text)| -> Vec<&str> {
+                if at % 2 == 1 {
+                    text.lines().collect()
+                } else {
+                    text.split('`').skip(1).step_by(2).collect()
+                }
+            });
+        lines.extend(
+            code.map(|line| line.trim().replace('\n', " "))
+                .filter(|line| line.starts_with("kubectl ")),
+        );
     }
     lines
 }
@@ -39,13 +49,22 @@ fn command_lines() -> BTreeSet<String> {
 /// The arguments of kubectl in a command line.
 fn arguments(line: &str) -> Vec<String> {
     let words = shell_words::split(line).unwrap_or_else(|_| panic!("{line}"));
-    words.into_iter().skip(1).take_while(|word| !["|", ">", "&&", "\\"].contains(&word.as_str())).collect()
+    words
+        .into_iter()
+        .skip(1)
+        .take_while(|word| !["|", ">", "&&", "\\"].contains(&word.as_str()))
+        .collect()
 }
 
 /// Whether a line only names a command of the plugin, without its required arguments.
 fn is_fragment(line: &str) -> bool {
-    let error = kubectl_stateful::cli::parser().try_get_matches_from(arguments(line)).err();
-    let incomplete = [ErrorKind::MissingRequiredArgument, ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand];
+    let error = kubectl_stateful::cli::parser()
+        .try_get_matches_from(arguments(line))
+        .err();
+    let incomplete = [
+        ErrorKind::MissingRequiredArgument,
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,
+    ];
     error.is_some_and(|error| incomplete.contains(&error.kind()))
 }
 
@@ -69,8 +88,13 @@ fn scene_name(line: &str) -> &'static str {
 fn prepared(name: &str) -> Scene {
     let scene = scenes::named(name);
     scenes::link_examples(&scene);
-    let directories = ".local/bin .local/share/bash-completion/completions .config/fish/completions";
-    scene.shell(&format!("mkdir -p {directories} && cp examples/healthy.json db.json")).expect_exit(0);
+    let directories =
+        ".local/bin .local/share/bash-completion/completions .config/fish/completions";
+    scene
+        .shell(&format!(
+            "mkdir -p {directories} && cp examples/healthy.json db.json"
+        ))
+        .expect_exit(0);
     scene
 }
 
@@ -83,26 +107,48 @@ fn every_complete_command_of_the_plugin_runs() {
     lines.retain(|line| line.starts_with("kubectl stateful") && !is_fragment(line));
     assert!(lines.len() > 50, "{lines:?}");
     for written in sample(lines) {
-        let scene = scenes.entry(scene_name(&written)).or_insert_with_key(|name| prepared(name));
-        let mut line = NAMES.iter().fold(written.clone(), |line, (name, real)| line.replace(name, real));
+        let scene = scenes
+            .entry(scene_name(&written))
+            .or_insert_with_key(|name| prepared(name));
+        let mut line = NAMES.iter().fold(written.clone(), |line, (name, real)| {
+            line.replace(name, real)
+        });
         if line.contains(RUN_ID) {
             let history = scene.run(&["history", "db"]).stdout;
-            line = line.replace(RUN_ID, history.split_whitespace().find(|word| super::is_id(word)).unwrap());
+            line = line.replace(
+                RUN_ID,
+                history
+                    .split_whitespace()
+                    .find(|word| super::is_id(word))
+                    .unwrap(),
+            );
         }
         // A scene has no database clients.
         if line.contains("stateful exec ") {
-            kubectl_stateful::cli::parser().try_get_matches_from(arguments(&line)).unwrap();
+            kubectl_stateful::cli::parser()
+                .try_get_matches_from(arguments(&line))
+                .unwrap();
             continue;
         }
         if line.contains(" --watch") {
             let arguments = arguments(&line);
-            scene.start(&arguments[1..].iter().map(String::as_str).collect::<Vec<_>>()).wait_for_text("3/3 ready");
+            scene
+                .start(
+                    &arguments[1..]
+                        .iter()
+                        .map(String::as_str)
+                        .collect::<Vec<_>>(),
+                )
+                .wait_for_text("3/3 ready");
             continue;
         }
         let changes = scene.changes();
         let output = scene.shell(&line);
         // Success, refused or not confirmed, findings.
-        assert!(matches!(output.code, Some(0 | 4 | 8)), "{written}: {output:?}");
+        assert!(
+            matches!(output.code, Some(0 | 4 | 8)),
+            "{written}: {output:?}"
+        );
         assert_eq!(scene.changes(), changes, "{written}");
     }
 }
@@ -114,7 +160,16 @@ fn kubectl_accepts_the_flags_of_its_commands() {
     let all: BTreeSet<Vec<String>> = command_lines().iter().map(|line| arguments(line)).collect();
     for words in sample(all).filter(|words| !["stateful", "krew"].contains(&words[0].as_str())) {
         let own = words.iter().take_while(|word| *word != "--");
-        let output = Command::new(require_program("kubectl")).args(own).arg("--help").output().unwrap();
-        assert!(output.status.success(), "kubectl {}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr));
+        let output = Command::new(require_program("kubectl"))
+            .args(own)
+            .arg("--help")
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "kubectl {}: {}",
+            words.join(" "),
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 }

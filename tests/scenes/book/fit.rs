@@ -7,7 +7,10 @@ use crate::scene::Scene;
 const ROWS: usize = 23;
 
 fn rows(screen: &str) -> usize {
-    screen.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum()
+    screen
+        .lines()
+        .map(|line| line.chars().count().div_ceil(80).max(1))
+        .sum()
 }
 
 fn screen(scene: &Scene, arguments: &str) -> String {
@@ -18,15 +21,33 @@ fn screen(scene: &Scene, arguments: &str) -> String {
 #[ignore = "needs kubectl"]
 fn the_status_of_three_members_with_at_most_one_trouble_fits() {
     let (scene, mut screens) = (scenes::named("examples"), Vec::new());
-    for file in std::fs::read_dir(format!("{ROOT}/tests/cases")).unwrap().map(|entry| entry.unwrap().path()) {
-        let list = scene.shell(&format!("kubectl-stateful status -A -o json --from {}", file.display())).stdout;
+    for file in std::fs::read_dir(format!("{ROOT}/tests/cases"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        let list = scene
+            .shell(&format!(
+                "kubectl-stateful status -A -o json --from {}",
+                file.display()
+            ))
+            .stdout;
         let list: serde_json::Value = serde_json::from_str(&list).unwrap();
-        let causes = std::fs::read_to_string(&file).unwrap().matches("# cause:").count();
+        let causes = std::fs::read_to_string(&file)
+            .unwrap()
+            .matches("# cause:")
+            .count();
         if let [report] = &list["items"].as_array().unwrap()[..]
             && report["rows"].as_array().unwrap().len() <= 3
             && causes <= 1
         {
-            screens.push(screen(&scene, &format!("status {} --from {}", report["head"]["name"], file.display())));
+            screens.push(screen(
+                &scene,
+                &format!(
+                    "status {} --from {}",
+                    report["head"]["name"],
+                    file.display()
+                ),
+            ));
         }
     }
     assert!(screens.len() > 100, "{}", screens.len());
@@ -47,22 +68,36 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
         ("two-statefulsets-of-a-chart", "promote db-read-0"),
         ("dead-node", "failover db"),
     ] {
-        let screen = screen(&scenes::named(scene), &format!("{command} -n shop --dry-run"));
+        let screen = screen(
+            &scenes::named(scene),
+            &format!("{command} -n shop --dry-run"),
+        );
         let (plan, end) = screen.rsplit_once("\n\n").unwrap();
         assert!(plan.contains("plan for"), "{screen}");
-        assert!(end.starts_with("  data ") && end.contains("\n  clients "), "{screen}");
+        assert!(
+            end.starts_with("  data ") && end.contains("\n  clients "),
+            "{screen}"
+        );
         // The question takes the row of "dry run", and one more; a name is typed on a third.
-        assert!(rows(&screen) + usize::from(end.contains("  confirm ")) <= ROWS, "{screen}");
+        assert!(
+            rows(&screen) + usize::from(end.contains("  confirm ")) <= ROWS,
+            "{screen}"
+        );
     }
 }
 
 #[test]
 #[ignore = "needs kubectl"]
 fn a_run_ends_with_the_new_state() {
-    let screen = screen(&Scene::new("db", "busybox:1.37", 1), "scale-up db --by 1 -n shop --yes --allow unknown-role");
+    let screen = screen(
+        &Scene::new("db", "busybox:1.37", 1),
+        "scale-up db --by 1 -n shop --yes --allow unknown-role",
+    );
     let (_, end) = screen.rsplit_once("\n\n").unwrap();
     assert!(
-        end.starts_with("statefulset/db in shop: ") && end.contains("2/2 ready") && end.contains("\ndb-1 "),
+        end.starts_with("statefulset/db in shop: ")
+            && end.contains("2/2 ready")
+            && end.contains("\ndb-1 "),
         "{screen}"
     );
 }
@@ -73,11 +108,18 @@ fn every_command_is_in_the_overview_and_has_a_short_help() {
     let scene = scenes::named("examples");
     let overview = screen(&scene, "--help");
     assert!(rows(&overview) <= 50, "{overview}");
-    for name in kubectl_stateful::cli::parser().get_subcommands().map(clap::Command::get_name) {
+    for name in kubectl_stateful::cli::parser()
+        .get_subcommands()
+        .map(clap::Command::get_name)
+    {
         assert!(overview.contains(&format!("\n  {name}  ")), "{name}");
         for (flag, limit) in [("-h", 50), ("--help", 100)] {
             let help = screen(&scene, &format!("{name} {flag}"));
-            assert!(rows(&help) <= limit && help.contains("Usage: "), "{}\n{help}", rows(&help));
+            assert!(
+                rows(&help) <= limit && help.contains("Usage: "),
+                "{}\n{help}",
+                rows(&help)
+            );
         }
     }
 }

@@ -19,7 +19,9 @@ pub(super) fn named(name: &str) -> Scene {
         "stuck-rollout" => stuck_rollout(),
         "fenced" => fenced(),
         "two-statefulsets" => crate::databases::two_sets(),
-        "two-statefulsets-of-a-chart" => crate::routes::without_write_service(crate::databases::two_sets()),
+        "two-statefulsets-of-a-chart" => {
+            crate::routes::without_write_service(crate::databases::two_sets())
+        }
         "etcd" => etcd(),
         "hooks" => hooks(),
         _ => panic!("there is no scene {name}"),
@@ -33,14 +35,26 @@ fn examples() -> Scene {
 }
 
 pub(super) fn link_examples(scene: &Scene) {
-    scene.shell(&format!("ln -s {} examples", shell_words::quote(&format!("{}/examples", super::ROOT)))).expect_exit(0);
+    scene
+        .shell(&format!(
+            "ln -s {} examples",
+            shell_words::quote(&format!("{}/examples", super::ROOT))
+        ))
+        .expect_exit(0);
 }
 
 fn healthy() -> Scene {
     let mut scene = postgres();
     scene.install_mover();
     add_first_revision(&scene, "db");
-    scene.add("storageclasses", json!({"metadata": {"name": "fast"}, "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"}));
+    scene.add(
+        "storageclasses",
+        json!({
+            "metadata": {"name": "fast"},
+            "provisioner": "rancher.io/local-path",
+            "volumeBindingMode": "WaitForFirstConsumer",
+        }),
+    );
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene
 }
@@ -92,21 +106,45 @@ fn fenced() -> Scene {
     let scene = postgres();
     crate::promotions::fence(&scene, "db-0");
     let value = kubectl_stateful::model::relocation_taint_value(&"shop".into(), "db");
-    let taint =
-        json!({"key": "kubectl-stateful.io/migrating-20260101-030000-000", "value": value, "effect": "NoSchedule"});
+    let taint = json!({
+        "key": "kubectl-stateful.io/migrating-20260101-030000-000",
+        "value": value,
+        "effect": "NoSchedule",
+    });
     scene.patch("nodes/node-2", json!({"spec": {"taints": [taint]}}));
     scene
 }
 
 fn etcd() -> Scene {
-    let scene =
-        on_three_nodes(&include_str!("../../cluster/workloads/etcd.yaml").replace("replicas: 3", "replicas: 5"));
+    let scene = on_three_nodes(
+        &include_str!("../../cluster/workloads/etcd.yaml").replace("replicas: 3", "replicas: 5"),
+    );
     let id = |ordinal: usize| 0x8e9e_05c5_2164_6940_u64 + ordinal as u64;
-    let member = |at| json!({"ID": id(at), "name": format!("etcd-{at}"), "peerURLs": [format!("http://etcd-{at}.etcd:2380")], "clientURLs": ["x"]});
+    let member = |at| {
+        json!({
+            "ID": id(at),
+            "name": format!("etcd-{at}"),
+            "peerURLs": [format!("http://etcd-{at}.etcd:2380")],
+            "clientURLs": ["x"],
+        })
+    };
     let members: Vec<Value> = (0..5).map(member).collect();
     scene.exec(move |_, call| {
-        let header = json!({"cluster_id": 7, "member_id": id(call.ordinal()), "revision": 1, "raft_term": 2});
-        let status = json!({"header": header, "version": "3.6.4", "dbSize": 1, "leader": id(0), "raftIndex": 9, "raftTerm": 2, "raftAppliedIndex": 9});
+        let header = json!({
+            "cluster_id": 7,
+            "member_id": id(call.ordinal()),
+            "revision": 1,
+            "raft_term": 2,
+        });
+        let status = json!({
+            "header": header,
+            "version": "3.6.4",
+            "dbSize": 1,
+            "leader": id(0),
+            "raftIndex": 9,
+            "raftTerm": 2,
+            "raftAppliedIndex": 9,
+        });
         prints(if call.argv.iter().any(|word| word == "status") {
             json!([{"Endpoint": "127.0.0.1:2379", "Status": status}]).to_string()
         } else {
@@ -119,8 +157,13 @@ fn etcd() -> Scene {
 /// A StatefulSet with the annotations of the page.
 fn hooks() -> Scene {
     let scene = Scene::new("web", "busybox:1.37", 3);
-    let yaml = include_str!("../../../docs/hooks.md").split("```").find_map(|block| block.strip_prefix("yaml\n"));
-    scene.patch("statefulsets/web", serde_saphyr::from_str(yaml.unwrap()).unwrap());
+    let yaml = include_str!("../../../docs/hooks.md")
+        .split("```")
+        .find_map(|block| block.strip_prefix("yaml\n"));
+    scene.patch(
+        "statefulsets/web",
+        serde_saphyr::from_str(yaml.unwrap()).unwrap(),
+    );
     scene.exec(|_, _| prints("peer"));
     scene
 }

@@ -39,9 +39,19 @@ pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Properties> {
         let (kind, content) = if kind.is_dir() {
             ("directory", Vec::new())
         } else if kind.is_file() {
-            ("file", blake3::hash(&fs::read(&path).unwrap()).as_bytes().to_vec())
+            (
+                "file",
+                blake3::hash(&fs::read(&path).unwrap()).as_bytes().to_vec(),
+            )
         } else if kind.is_symlink() {
-            ("link", fs::read_link(&path).unwrap().as_os_str().as_bytes().to_vec())
+            (
+                "link",
+                fs::read_link(&path)
+                    .unwrap()
+                    .as_os_str()
+                    .as_bytes()
+                    .to_vec(),
+            )
         } else if kind.is_fifo() {
             ("fifo", Vec::new())
         } else if kind.is_char_device() {
@@ -49,7 +59,12 @@ pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Properties> {
         } else {
             ("block device", Vec::new())
         };
-        let first = (kind == "file").then(|| firsts.entry(metadata.ino()).or_insert_with(|| inside.clone()).clone());
+        let first = (kind == "file").then(|| {
+            firsts
+                .entry(metadata.ino())
+                .or_insert_with(|| inside.clone())
+                .clone()
+        });
         let fact = Properties {
             kind,
             mode: metadata.mode(),
@@ -57,7 +72,11 @@ pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Properties> {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
             device: metadata.rdev(),
             // The size of a directory depends on the file system.
-            size: if kind == "directory" { 0 } else { metadata.size() },
+            size: if kind == "directory" {
+                0
+            } else {
+                metadata.size()
+            },
             content,
             attributes: attributes(&path),
             first,
@@ -79,9 +98,14 @@ fn list(directory: &Path, into: &mut Vec<PathBuf>) {
 
 fn attributes(path: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut names = vec![0; 65_536];
-    let Ok(length) = rustix::fs::llistxattr(path, &mut names[..]) else { return BTreeMap::new() };
+    let Ok(length) = rustix::fs::llistxattr(path, &mut names[..]) else {
+        return BTreeMap::new();
+    };
     let mut attributes = BTreeMap::new();
-    for name in names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
+    for name in names[..length]
+        .split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty())
+    {
         let mut value = vec![0; 65_536];
         let length = rustix::fs::lgetxattr(path, name, &mut value[..]).unwrap();
         attributes.insert(name.to_vec(), value[..length].to_vec());
@@ -93,11 +117,17 @@ fn attributes(path: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
 pub(crate) fn assert_equal(source: &Path, target: &Path, context: &str) {
     let (wanted, found) = (compare(source), compare(target));
     for (path, fact) in &wanted {
-        let other = found.get(path).unwrap_or_else(|| panic!("{context}: {} is missing", path.display()));
+        let other = found
+            .get(path)
+            .unwrap_or_else(|| panic!("{context}: {} is missing", path.display()));
         assert_eq!(fact, other, "{context}: {}", path.display());
     }
     for path in found.keys() {
-        assert!(wanted.contains_key(path), "{context}: {} is not on the source", path.display());
+        assert!(
+            wanted.contains_key(path),
+            "{context}: {} is not on the source",
+            path.display()
+        );
     }
 }
 

@@ -12,7 +12,8 @@ use kubectl_stateful_mover::key::KeyPair;
 use kubectl_stateful_mover::request::{Extent, PassKind, ReceiveRequest, SendRequest, VERSION};
 use tempfile::TempDir;
 
-/// Another user. The build directory may not be accessible to it, so it has its own copy of the mover.
+/// Another user. The build directory may not be accessible to it, so it has its own copy of the
+/// mover.
 #[derive(Clone, Debug)]
 pub(crate) struct User {
     pub(crate) id: u32,
@@ -49,7 +50,10 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new() -> Self {
-        Self { sender: KeyPair::generate().unwrap(), receiver: KeyPair::generate().unwrap() }
+        Self {
+            sender: KeyPair::generate().unwrap(),
+            receiver: KeyPair::generate().unwrap(),
+        }
     }
 }
 
@@ -62,7 +66,12 @@ impl Mover {
         if let Some(user) = user {
             command.uid(user.id).gid(user.id);
         }
-        let mut child = command.arg(word).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .arg(word)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut line = serde_json::to_vec(request).unwrap();
         line.push(b'\n');
         // The write fails if the mover has already refused its arguments.
@@ -84,7 +93,8 @@ impl Mover {
         }
         let status = self.child.wait().unwrap();
         assert!(
-            status.success() == !matches!(last, Some(Event::Failed { .. })) || status.code().is_none(),
+            status.success() == !matches!(last, Some(Event::Failed { .. }))
+                || status.code().is_none(),
             "{status}: {last:?}"
         );
         last
@@ -114,11 +124,20 @@ fn outcome(event: Option<Event>) -> Ended<Outcome> {
 impl Pair {
     pub(crate) fn new() -> Self {
         let place = TempDir::new().unwrap();
-        let [source, target, index] = ["source", "target", "index"].map(|name| place.path().join(name));
+        let [source, target, index] =
+            ["source", "target", "index"].map(|name| place.path().join(name));
         for volume in [&source, &target] {
             std::fs::create_dir(volume).unwrap();
         }
-        Self { _place: place, source, target, index, user: None, bytes_per_second: None, write_seconds: 2 }
+        Self {
+            _place: place,
+            source,
+            target,
+            index,
+            user: None,
+            bytes_per_second: None,
+            write_seconds: 2,
+        }
     }
 
     pub(crate) fn receive_request(&self, keys: &Keys) -> ReceiveRequest {
@@ -166,19 +185,28 @@ impl Pair {
     pub(crate) fn start(&self, word: &str, pass: PassKind, extent: Extent) -> (Mover, Mover) {
         let keys = Keys::new();
         let (receiver, port) = self.receiver(&keys).unwrap();
-        let request = SendRequest { verify: extent, ..self.send_request(&keys, port, pass) };
+        let request = SendRequest {
+            verify: extent,
+            ..self.send_request(&keys, port, pass)
+        };
         (receiver, Mover::start(word, &request, self.user.as_ref()))
     }
 
-    /// Starts a live pass that needs a minute for the file `name`, and returns when its first bytes are on the target.
+    /// Starts a live pass that needs a minute for the file `name`, and returns when its first bytes
+    /// are on the target.
     pub(crate) fn start_slow_copy(&mut self, name: &str) -> (Mover, Mover) {
         let content = std::fs::read(self.source.join(name)).unwrap();
         self.bytes_per_second = Some(content.len() as u64 / 60);
         let movers = self.start("send", PassKind::Live, Extent::Unverified);
         self.bytes_per_second = None;
         let deadline = Instant::now() + Duration::from_secs(50);
-        while !std::fs::read(self.target.join(name)).is_ok_and(|copy| copy.starts_with(&content[..64])) {
-            assert!(Instant::now() < deadline, "the copy of {name} has not started");
+        while !std::fs::read(self.target.join(name))
+            .is_ok_and(|copy| copy.starts_with(&content[..64]))
+        {
+            assert!(
+                Instant::now() < deadline,
+                "the copy of {name} has not started"
+            );
             std::thread::sleep(Duration::from_millis(100));
         }
         movers
@@ -187,7 +215,8 @@ impl Pair {
     fn session(&self, word: &str, pass: PassKind, extent: Extent) -> Ended<Outcome> {
         let (receiver, sender) = self.start(word, pass, extent);
         let sent = outcome(sender.end());
-        // A sender that fails may never have connected; its receiver is killed instead of waiting for it.
+        // A sender that fails may never have connected; its receiver is killed instead of waiting
+        // for it.
         if sent.is_ok() {
             let other = receiver.end();
             assert!(matches!(other, Some(Event::Received { .. })), "{other:?}");

@@ -71,8 +71,16 @@ impl Tree {
     fn name(&mut self, random: &mut Random) -> PathBuf {
         let holder = self.directories[random.below(self.directories.len())].clone();
         self.made += 1;
-        let odd: [&[u8]; 8] =
-            [b"plain", b" ", b"-rf", b"new\nline", b"\xff\xfe\x80", "ümlaut".as_bytes(), b"*?[\\", b"lost+found"];
+        let odd: [&[u8]; 8] = [
+            b"plain",
+            b" ",
+            b"-rf",
+            b"new\nline",
+            b"\xff\xfe\x80",
+            "ümlaut".as_bytes(),
+            b"*?[\\",
+            b"lost+found",
+        ];
         let mut name = odd[random.below(odd.len())].to_vec();
         if random.once_in(20) {
             name.resize(240, b'x');
@@ -90,7 +98,16 @@ impl Tree {
     fn file(&mut self, random: &mut Random) {
         let path = self.name(random);
         let file = File::create(&path).unwrap();
-        let sizes = [0, 1, 4096, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK + 5, 9 * BLOCK];
+        let sizes = [
+            0,
+            1,
+            4096,
+            BLOCK - 1,
+            BLOCK,
+            BLOCK + 1,
+            3 * BLOCK + 5,
+            9 * BLOCK,
+        ];
         let size = sizes[random.below(sizes.len())];
         file.set_len(size as u64).unwrap();
         if size > 0 {
@@ -140,47 +157,74 @@ impl Tree {
     }
 
     fn pick(&self, random: &mut Random) -> Option<PathBuf> {
-        if self.files.is_empty() { None } else { Some(self.files[random.below(self.files.len())].clone()) }
+        if self.files.is_empty() {
+            None
+        } else {
+            Some(self.files[random.below(self.files.len())].clone())
+        }
     }
 
     fn describe(&mut self, random: &mut Random, times: usize) {
         for _ in 0..times {
             let all = self.directories.len() + self.files.len();
             let at = random.below(all);
-            let path = self.directories.get(at).unwrap_or_else(|| &self.files[at - self.directories.len()]).clone();
+            let path = self
+                .directories
+                .get(at)
+                .unwrap_or_else(|| &self.files[at - self.directories.len()])
+                .clone();
             let is_file = at >= self.directories.len();
             if self.is_root && random.once_in(2) {
                 let id = |random: &mut Random| Some(u32::try_from(random.below(70_000)).unwrap());
                 std::os::unix::fs::lchown(&path, id(random), id(random)).unwrap();
             }
-            let modes: &[u32] =
-                if is_file { &[0o644, 0o600, 0o4755, 0o2770, 0o400, 0o444] } else { &[0o755, 0o1777, 0o2775, 0o700] };
-            fs::set_permissions(&path, fs::Permissions::from_mode(modes[random.below(modes.len())])).unwrap();
+            let modes: &[u32] = if is_file {
+                &[0o644, 0o600, 0o4755, 0o2770, 0o400, 0o444]
+            } else {
+                &[0o755, 0o1777, 0o2775, 0o700]
+            };
+            fs::set_permissions(
+                &path,
+                fs::Permissions::from_mode(modes[random.below(modes.len())]),
+            )
+            .unwrap();
             let name = ["user.a", "user.kubectl", "user.empty"][random.below(3)];
             let length = random.below(3) * 100;
             rustix::fs::lsetxattr(&path, name, &random.bytes(length), XattrFlags::empty()).unwrap();
             if self.is_root && random.once_in(3) {
                 // Format version 2 with these entries: owner, a named user, group, mask, others.
-                let entries: [(u16, u16, u32); 5] =
-                    [(1, 6, u32::MAX), (2, 4, 1_234), (4, 4, u32::MAX), (16, 6, u32::MAX), (32, 0, u32::MAX)];
+                let entries: [(u16, u16, u32); 5] = [
+                    (1, 6, u32::MAX),
+                    (2, 4, 1_234),
+                    (4, 4, u32::MAX),
+                    (16, 6, u32::MAX),
+                    (32, 0, u32::MAX),
+                ];
                 let mut list = 2_u32.to_le_bytes().to_vec();
                 for (tag, permissions, id) in entries {
                     list.extend([tag.to_le_bytes(), permissions.to_le_bytes()].concat());
                     list.extend(id.to_le_bytes());
                 }
-                let kind =
-                    if is_file || random.once_in(2) { "system.posix_acl_access" } else { "system.posix_acl_default" };
+                let kind = if is_file || random.once_in(2) {
+                    "system.posix_acl_access"
+                } else {
+                    "system.posix_acl_default"
+                };
                 rustix::fs::lsetxattr(&path, kind, &list, XattrFlags::empty()).unwrap();
             }
             if random.once_in(2) {
-                let time = std::time::UNIX_EPOCH + std::time::Duration::new(random.next() % (1 << 31), 123_456_789);
+                let time = std::time::UNIX_EPOCH
+                    + std::time::Duration::new(random.next() % (1 << 31), 123_456_789);
                 File::open(&path).unwrap().set_modified(time).unwrap();
             }
         }
     }
 
     fn opened(&self, random: &mut Random) -> Option<(File, usize)> {
-        let file = OpenOptions::new().write(true).open(self.pick(random)?).ok()?;
+        let file = OpenOptions::new()
+            .write(true)
+            .open(self.pick(random)?)
+            .ok()?;
         let size = usize::try_from(file.metadata().unwrap().len()).unwrap();
         Some((file, size))
     }
@@ -202,7 +246,8 @@ impl Tree {
     fn punch(&mut self, random: &mut Random) {
         if let Some((file, size)) = self.opened(random).filter(|(_, size)| *size > 0) {
             let at = random.below(size) as u64;
-            let flags = rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
+            let flags =
+                rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
             rustix::fs::fallocate(&file, flags, at, 2 * BLOCK as u64).unwrap();
         }
     }
@@ -228,7 +273,8 @@ impl Tree {
         }
     }
 
-    /// Replaces a file by renaming a new one over it, like databases do. The old one may have other hard links.
+    /// Replaces a file by renaming a new one over it, like databases do. The old one may have other
+    /// hard links.
     fn replace(&mut self, random: &mut Random) {
         if let Some(path) = self.pick(random) {
             let new = self.name(random);
@@ -246,7 +292,15 @@ impl Tree {
                 fs::create_dir(&path).unwrap();
                 self.directories.push(path);
             } else {
-                symlink(path.file_name().unwrap().as_bytes().escape_ascii().to_string(), &path).unwrap();
+                symlink(
+                    path.file_name()
+                        .unwrap()
+                        .as_bytes()
+                        .escape_ascii()
+                        .to_string(),
+                    &path,
+                )
+                .unwrap();
                 self.others.push(path);
             }
         } else if let Some(path) = self.others.pop() {
@@ -269,6 +323,11 @@ impl Tree {
 
     /// Describes the tree for a failure message.
     pub(crate) fn describe_size(&self) -> String {
-        format!("{}: {} files, {} directories", self.root.display(), self.files.len(), self.directories.len())
+        format!(
+            "{}: {} files, {} directories",
+            self.root.display(),
+            self.files.len(),
+            self.directories.len()
+        )
     }
 }

@@ -5,15 +5,20 @@ use std::collections::BTreeMap;
 use crate::analyze::facts::Owner;
 use crate::model::Meta;
 
-/// Chart, component, and the value for its replicas. The component is empty where a chart has a single StatefulSet.
-/// Several vendors have charts named `redis` and `valkey`, with different values; only Bitnami's have these components.
+/// Chart, component, and the value for its replicas. The component is empty where a chart has a
+/// single StatefulSet. Several vendors have charts named `redis` and `valkey`, with different
+/// values; only Bitnami's have these components.
 const VALUES: &[(&str, &str, &str)] = &[
     ("cassandra", "", "replicaCount"),
     ("clickhouse", "keeper", "keeper.replicaCount"),
     ("clickhouse", "clickhouse", "replicaCount"),
     ("cockroachdb", "", "statefulset.replicas"),
     ("consul", "", "replicaCount"),
-    ("elasticsearch", "coordinating-only", "coordinating.replicaCount"),
+    (
+        "elasticsearch",
+        "coordinating-only",
+        "coordinating.replicaCount",
+    ),
     ("elasticsearch", "data", "data.replicaCount"),
     ("elasticsearch", "ingest", "ingest.replicaCount"),
     ("elasticsearch", "master", "master.replicaCount"),
@@ -27,7 +32,11 @@ const VALUES: &[(&str, &str, &str)] = &[
     ("mongodb", "mongodb", "replicaCount"),
     ("mysql", "secondary", "secondary.replicaCount"),
     ("nats", "", "config.cluster.replicas"),
-    ("opensearch", "coordinating-only", "coordinating.replicaCount"),
+    (
+        "opensearch",
+        "coordinating-only",
+        "coordinating.replicaCount",
+    ),
     ("opensearch", "data", "data.replicaCount"),
     ("opensearch", "ingest", "ingest.replicaCount"),
     ("opensearch", "master", "master.replicaCount"),
@@ -52,14 +61,20 @@ const VALUES: &[(&str, &str, &str)] = &[
 const CHART_LABELS: [&str; 2] = ["helm.sh/chart", "chart"];
 
 /// Labels with the component of the chart; the first existing one counts.
-const COMPONENT_LABELS: [&str; 3] = ["app.kubernetes.io/component", "app.kubernetes.io/name", "app"];
+const COMPONENT_LABELS: [&str; 3] = [
+    "app.kubernetes.io/component",
+    "app.kubernetes.io/name",
+    "app",
+];
 
 /// The chart of a StatefulSet, with the value to change for another number of replicas.
 pub(super) fn of(meta: &Meta) -> Option<Owner> {
     let labels = &meta.labels;
     let is_mark = |key: &&str| labels.get(*key).is_some_and(|by| by == "Helm");
     // `heritage` is the label of older charts that Helm did not install itself.
-    let mark = ["app.kubernetes.io/managed-by", "heritage"].into_iter().find(is_mark)?;
+    let mark = ["app.kubernetes.io/managed-by", "heritage"]
+        .into_iter()
+        .find(is_mark)?;
     let setting = replicas_value(labels).unwrap_or("its number of replicas");
     let section = match labels.get(COMPONENT_LABELS[0]) {
         Some(part) if part == "primary" => "primary.",
@@ -77,7 +92,10 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
         instead: Some(format!("{setting} in the values of {source}")),
         volumes: Some(format!(
             "{}persistence",
-            setting.strip_suffix("replicaCount").or(setting.strip_suffix("count")).unwrap_or(section)
+            setting
+                .strip_suffix("replicaCount")
+                .or(setting.strip_suffix("count"))
+                .unwrap_or(section)
         )),
         is_gitops: true,
         // Helm reverts changes only with the next upgrade.
@@ -87,9 +105,15 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
 
 fn replicas_value(labels: &BTreeMap<String, String>) -> Option<&'static str> {
     let chart = without_version(CHART_LABELS.iter().find_map(|key| labels.get(*key))?);
-    let component = COMPONENT_LABELS.iter().find_map(|key| labels.get(*key)).map_or("", String::as_str);
+    let component = COMPONENT_LABELS
+        .iter()
+        .find_map(|key| labels.get(*key))
+        .map_or("", String::as_str);
     let fits = |part: &str| part.is_empty() || part == component;
-    VALUES.iter().find(|(of, part, _)| *of == chart && fits(part)).map(|(_, _, value)| *value)
+    VALUES
+        .iter()
+        .find(|(of, part, _)| *of == chart && fits(part))
+        .map(|(_, _, value)| *value)
 }
 
 /// `postgresql-ha-14.0.2` without its version.
@@ -110,7 +134,10 @@ mod tests {
         for (chart, name) in [("valkey-0.11.0", "valkey"), ("redis-0.9.0", "redis")] {
             let mut labels = labels(&[("helm.sh/chart", chart), ("app.kubernetes.io/name", name)]);
             assert_eq!(replicas_value(&labels), None);
-            labels.insert("app.kubernetes.io/component".to_owned(), "replica".to_owned());
+            labels.insert(
+                "app.kubernetes.io/component".to_owned(),
+                "replica".to_owned(),
+            );
             assert_eq!(replicas_value(&labels), Some("replica.replicaCount"));
         }
     }

@@ -13,8 +13,8 @@ pub(crate) fn of(workload: &Workload) -> Option<Owner> {
     operators::of(meta).or_else(|| detect_stolon(workload, deployer()))
 }
 
-/// Argo CD or Flux, if they manage an object and revert changes of it. `kind` as in Argo CD's tracking ID:
-/// `apps/StatefulSet`, `/Service`.
+/// Argo CD or Flux, if they manage an object and revert changes of it. `kind` as in Argo CD's
+/// tracking ID: `apps/StatefulSet`, `/Service`.
 pub(crate) fn gitops_owner(meta: &Meta, kind: &str) -> Option<Owner> {
     argo_cd(meta, kind).or_else(|| flux(meta))
 }
@@ -22,17 +22,29 @@ pub(crate) fn gitops_owner(meta: &Meta, kind: &str) -> Option<Owner> {
 fn argo_cd(meta: &Meta, kind: &str) -> Option<Owner> {
     let label = "argocd.argoproj.io/instance";
     let annotation = "argocd.argoproj.io/tracking-id";
-    let by_label = meta.labels.get(label).map(|name| (name.as_str(), format!("label {label}={name}")));
+    let by_label = meta
+        .labels
+        .get(label)
+        .map(|name| (name.as_str(), format!("label {label}={name}")));
     let (name, by) = by_label.or_else(|| {
-        // The ID is APPLICATION:GROUP/KIND:NAMESPACE/NAME. Controllers copy it to objects that they derive from this
-        // one.
+        // The ID is APPLICATION:GROUP/KIND:NAMESPACE/NAME. Controllers copy it to objects that they
+        // derive from this one.
         let id = meta.annotations.get(annotation)?;
         let (application, object) = id.split_once(':')?;
-        let own = object.strip_prefix(kind).is_some_and(|rest| rest.starts_with(':'));
+        let own = object
+            .strip_prefix(kind)
+            .is_some_and(|rest| rest.starts_with(':'));
         own.then(|| (application, format!("annotation {annotation}")))
     })?;
     let instead = Some(format!("the source of application {name}"));
-    Some(Owner { title: "Argo CD".to_owned(), by, instead, reverts: true, is_gitops: true, ..Owner::default() })
+    Some(Owner {
+        title: "Argo CD".to_owned(),
+        by,
+        instead,
+        reverts: true,
+        is_gitops: true,
+        ..Owner::default()
+    })
 }
 
 fn flux(meta: &Meta) -> Option<Owner> {
@@ -60,7 +72,16 @@ fn detect_stolon(workload: &Workload, deployer: Option<Owner>) -> Option<Owner> 
     }
     let switch = Some("run `stolonctl failkeeper KEEPER` to promote another keeper".to_owned());
     Some(match deployer {
-        Some(owner) => Owner { title: format!("stolon, deployed by {}", owner.title), switch, ..owner },
-        None => Owner { title: "stolon".to_owned(), by: format!("label {key}={value}"), switch, ..Owner::default() },
+        Some(owner) => Owner {
+            title: format!("stolon, deployed by {}", owner.title),
+            switch,
+            ..owner
+        },
+        None => Owner {
+            title: "stolon".to_owned(),
+            by: format!("label {key}={value}"),
+            switch,
+            ..Owner::default()
+        },
     })
 }

@@ -10,15 +10,16 @@ struct Operator {
     title: &'static str,
     /// API group and kind of the custom resource that owns the StatefulSets.
     resource: (&'static str, &'static str),
-    /// A label that only this operator sets, `KEY` or `KEY=VALUE`, and the label with the name of the custom resource.
-    /// For StatefulSets without an owner reference.
+    /// A label that only this operator sets, `KEY` or `KEY=VALUE`, and the label with the name of
+    /// the custom resource. For StatefulSets without an owner reference.
     labels: Option<(&'static str, &'static str)>,
     /// The field for the number of members; `{}` is the custom resource.
     instead: &'static str,
     /// Whether it refuses to scale down.
     only_grows: bool,
-    /// How to switch the primary over, if the operator chooses it: from its documentation, or else from its source. The planner fills in
-    /// `{primary}`, `{candidate}`, its `{ordinal}` and its StatefulSet as `{instance}`.
+    /// How to switch the primary over, if the operator chooses it: from its documentation, or else
+    /// from its source. The planner fills in `{primary}`, `{candidate}`, its `{ordinal}` and its
+    /// StatefulSet as `{instance}`.
     switch: Option<&'static str>,
     /// How to make it restart the members, from its documentation; `{}` is the custom resource.
     restart: &'static str,
@@ -41,7 +42,8 @@ const OPERATORS: &[Operator] = &[
         instead: "numberOfInstances of {}",
         only_grows: false,
         switch: Some(
-            "`kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover --candidate {candidate} --force`",
+            "`kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover \
+             --candidate {candidate} --force`",
         ),
         restart: "change an annotation in spec.podAnnotations of {}",
     },
@@ -49,7 +51,10 @@ const OPERATORS: &[Operator] = &[
         title: "Crunchy PGO",
         volumes: "spec.instances[].dataVolumeClaimSpec",
         resource: ("postgres-operator.crunchydata.com", "PostgresCluster"),
-        labels: Some(("postgres-operator.crunchydata.com/cluster", "postgres-operator.crunchydata.com/cluster")),
+        labels: Some((
+            "postgres-operator.crunchydata.com/cluster",
+            "postgres-operator.crunchydata.com/cluster",
+        )),
         // Each member has its own StatefulSet.
         instead: "replicas of its instance set in {}",
         only_grows: false,
@@ -60,7 +65,10 @@ const OPERATORS: &[Operator] = &[
         title: "cass-operator",
         volumes: "spec.storageConfig.cassandraDataVolumeClaimSpec",
         resource: ("cassandra.datastax.com", "CassandraDatacenter"),
-        labels: Some(("cassandra.datastax.com/datacenter", "cassandra.datastax.com/datacenter")),
+        labels: Some((
+            "cassandra.datastax.com/datacenter",
+            "cassandra.datastax.com/datacenter",
+        )),
         instead: "spec.size of {}, or of the K8ssandraCluster that manages it",
         only_grows: false,
         switch: None,
@@ -70,7 +78,10 @@ const OPERATORS: &[Operator] = &[
         title: "ECK",
         volumes: "spec.nodeSets[].volumeClaimTemplates",
         resource: ("elasticsearch.k8s.elastic.co", "Elasticsearch"),
-        labels: Some(("elasticsearch.k8s.elastic.co/cluster-name", "elasticsearch.k8s.elastic.co/cluster-name")),
+        labels: Some((
+            "elasticsearch.k8s.elastic.co/cluster-name",
+            "elasticsearch.k8s.elastic.co/cluster-name",
+        )),
         instead: "the count of its nodeSet in {}",
         only_grows: false,
         switch: None,
@@ -84,7 +95,9 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.instances of {}",
         only_grows: false,
         switch: Some(
-            "the operator has no switchover, and follows the group: `kubectl exec {candidate} -n {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'`",
+            "the operator has no switchover, and follows the group: `kubectl exec {candidate} -n \
+             {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT \
+             group_replication_set_as_primary(@@server_uuid)'`",
         ),
         restart: "change an annotation in spec.podAnnotations of {}",
     },
@@ -92,11 +105,15 @@ const OPERATORS: &[Operator] = &[
         title: "MOCO",
         volumes: "spec.volumeClaimTemplates",
         resource: ("moco.cybozu.com", "MySQLCluster"),
-        labels: Some(("app.kubernetes.io/created-by=moco", "app.kubernetes.io/instance")),
+        labels: Some((
+            "app.kubernetes.io/created-by=moco",
+            "app.kubernetes.io/instance",
+        )),
         instead: "spec.replicas of {}",
         only_grows: true,
         switch: Some(
-            "MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} --overwrite moco.cybozu.com/demote=true`",
+            "MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} \
+             --overwrite moco.cybozu.com/demote=true`",
         ),
         restart: "change an annotation in spec.podTemplate of {}",
     },
@@ -132,7 +149,8 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.mysql.size of {}",
         only_grows: false,
         switch: Some(
-            "it documents no switchover; it chooses another primary after `kubectl delete pod {primary} -n {namespace}`",
+            "it documents no switchover; it chooses another primary after `kubectl delete pod \
+             {primary} -n {namespace}`",
         ),
         restart: "run `kubectl rollout restart` on the StatefulSet of {}",
     },
@@ -144,7 +162,8 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.pxc.size of {}",
         only_grows: false,
         switch: Some(
-            "it has no switchover: its proxy writes to the first member, unless that has `SET GLOBAL pxc_maint_mode = 'MAINTENANCE'`",
+            "it has no switchover: its proxy writes to the first member, unless that has `SET \
+             GLOBAL pxc_maint_mode = 'MAINTENANCE'`",
         ),
         restart: "it documents no restart: delete the pods of {} one at a time",
     },
@@ -156,7 +175,8 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.clusterSize of {}",
         only_grows: false,
         switch: Some(
-            "it has no switchover; if a RedisSentinel monitors {name}, run `SENTINEL FAILOVER` there, which can lose the last writes",
+            "it has no switchover; if a RedisSentinel monitors {name}, run `SENTINEL FAILOVER` \
+             there, which can lose the last writes",
         ),
         restart: "it documents no restart: delete the pods of {} one at a time",
     },
@@ -168,7 +188,8 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.clusterSize of {}",
         only_grows: false,
         switch: Some(
-            "it has no switchover, and follows the cluster: `kubectl exec {candidate} -n {namespace} -- redis-cli CLUSTER FAILOVER`",
+            "it has no switchover, and follows the cluster: `kubectl exec {candidate} -n \
+             {namespace} -- redis-cli CLUSTER FAILOVER`",
         ),
         restart: "it documents no restart: delete the pods of {} one at a time",
     },
@@ -194,19 +215,24 @@ const OPERATORS: &[Operator] = &[
     },
 ];
 
-/// Operators that run pods without a StatefulSet: title, label of the pods with the cluster's name, and the command to
-/// use instead of this plugin.
+/// Operators that run pods without a StatefulSet: title, label of the pods with the cluster's name,
+/// and the command to use instead of this plugin.
 pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
     ("CloudNativePG", "cnpg.io/cluster", "cnpg status {} -n {}"),
     ("Strimzi", "strimzi.io/cluster", "get kafka {} -n {}"),
 ];
 
-/// The clusters among these pods that run without a StatefulSet, each with the command to use. `name` selects one.
+/// The clusters among these pods that run without a StatefulSet, each with the command to use.
+/// `name` selects one.
 pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String> {
     let mut hints = BTreeSet::new();
     for (title, label, command) in PODS_ONLY_OPERATORS {
-        let clusters = pods.iter().filter_map(|pod| Some((pod.meta.labels.get(label)?, &pod.meta.namespace)));
-        for (cluster, namespace) in clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster)) {
+        let clusters = pods
+            .iter()
+            .filter_map(|pod| Some((pod.meta.labels.get(label)?, &pod.meta.namespace)));
+        for (cluster, namespace) in
+            clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster))
+        {
             hints.insert(format!(
                 "{title} runs {cluster} without a StatefulSet: `{}`",
                 kubectl(command, &[cluster, namespace])
@@ -225,7 +251,9 @@ fn by_owner(meta: &Meta) -> Option<Owner> {
     let owner = meta.controller()?;
     let group = owner.api_version.split('/').next().unwrap_or_default();
     let by = format!("owner {} {}", owner.kind, owner.name);
-    let known = OPERATORS.iter().find(|operator| operator.resource == (group, owner.kind.as_str()));
+    let known = OPERATORS
+        .iter()
+        .find(|operator| operator.resource == (group, owner.kind.as_str()));
     Some(known.map_or_else(
         || Owner {
             title: format!("{} {}", owner.kind, owner.name),
@@ -249,8 +277,12 @@ fn by_labels(meta: &Meta) -> Option<Owner> {
 
 /// The label as `KEY=VALUE` if it exists and has the required value.
 fn find_label(labels: &BTreeMap<String, String>, marker: &str) -> Option<String> {
-    let (key, required) = marker.split_once('=').map_or((marker, None), |(key, value)| (key, Some(value)));
-    let value = labels.get(key).filter(|value| required.is_none_or(|required| required == *value))?;
+    let (key, required) = marker
+        .split_once('=')
+        .map_or((marker, None), |(key, value)| (key, Some(value)));
+    let value = labels
+        .get(key)
+        .filter(|value| required.is_none_or(|required| required == *value))?;
     Some(format!("{key}={value}"))
 }
 
@@ -260,13 +292,21 @@ impl Operator {
         Owner {
             title: self.title.to_owned(),
             by,
-            restart: resource.as_ref().map(|resource| self.restart.replace("{}", resource)),
-            volumes: resource.as_ref().map(|resource| format!("{} of {resource}", self.volumes)),
+            restart: resource
+                .as_ref()
+                .map(|resource| self.restart.replace("{}", resource)),
+            volumes: resource
+                .as_ref()
+                .map(|resource| format!("{} of {resource}", self.volumes)),
             instead: resource.map(|resource| self.instead.replace("{}", &resource)),
             only_grows: self.only_grows,
-            switch: self
-                .switch
-                .map(|how| how.replace("{name}", name.filter(|name| is_name(name)).map_or("NAME", String::as_str))),
+            switch: self.switch.map(|how| {
+                how.replace(
+                    "{name}",
+                    name.filter(|name| is_name(name))
+                        .map_or("NAME", String::as_str),
+                )
+            }),
             reverts: true,
             is_gitops: false,
         }

@@ -20,13 +20,25 @@ pub(crate) fn find(
     }
     findings.extend(database.poolers.iter().filter_map(find_paused));
     let mut primaries = topology.primaries();
-    let Some(primary) = primaries.next().filter(|_| primaries.next().is_none()) else { return };
-    findings.extend(database.poolers.iter().filter_map(|pooler| find_misrouted(pooler, topology, &primary.pod)));
+    let Some(primary) = primaries.next().filter(|_| primaries.next().is_none()) else {
+        return;
+    };
+    findings.extend(
+        database
+            .poolers
+            .iter()
+            .filter_map(|pooler| find_misrouted(pooler, topology, &primary.pod)),
+    );
     findings.extend(find_broken_proxy(context, &primary.pod));
 }
 
 fn find_paused(pooler: &Pooler<'_>) -> Option<Finding> {
-    let paused: Vec<&Pool> = pooler.pools.iter().map(|one| &one.pool).filter(|pool| pool.is_paused).collect();
+    let paused: Vec<&Pool> = pooler
+        .pools
+        .iter()
+        .map(|one| &one.pool)
+        .filter(|pool| pool.is_paused)
+        .collect();
     let (names, statement) = match paused.first()? {
         first if first.is_fallback() => ("all databases".to_owned(), "RESUME".to_owned()),
         first => (
@@ -34,20 +46,34 @@ fn find_paused(pooler: &Pooler<'_>) -> Option<Finding> {
             format!("RESUME {} (or RESUME, if all are paused)", first.name),
         ),
     };
-    let finding =
-        Finding::new(Severity::Critical, Code::PoolerPaused, pooler.pod, format!("has paused {names} in PgBouncer"));
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::PoolerPaused,
+        pooler.pod,
+        format!("has paused {names} in PgBouncer"),
+    );
     Some(
         finding
             .why("its clients wait, and fail after query_wait_timeout")
-            .option("if a run of this program was killed, wait: its pause ends by itself within 90 s", None)
-            .option(format!("otherwise, once its reason is over, run {statement} on the admin console"), None),
+            .option(
+                "if a run of this program was killed, wait: its pause ends by itself within 90 s",
+                None,
+            )
+            .option(
+                format!("otherwise, once its reason is over, run {statement} on the admin console"),
+                None,
+            ),
     )
 }
 
-/// A pooler with a pool for the primary uses its other ones for reads, and so does one whose names say that.
+/// A pooler with a pool for the primary uses its other ones for reads, and so does one whose names
+/// say that.
 fn find_misrouted(pooler: &Pooler<'_>, topology: &Topology, primary: &PodName) -> Option<Finding> {
-    let is_replica =
-        |pod: &PodName| topology.member(pod).is_some_and(|member| member.role.value() == Some(&Role::Replica));
+    let is_replica = |pod: &PodName| {
+        topology
+            .member(pod)
+            .is_some_and(|member| member.role.value() == Some(&Role::Replica))
+    };
     let is_misrouted = |one: &RoutedPool<'_>| {
         let is_for_primary = match one.way {
             PoolWay::Local => false,
@@ -55,31 +81,63 @@ fn find_misrouted(pooler: &Pooler<'_>, topology: &Topology, primary: &PodName) -
             // A Service for writes has a finding of its own.
             PoolWay::Service(service) => !is_named_for_reads(service) && !is_for_writes(service),
         };
-        is_for_primary && !suggests_reads(&one.pool.name) && matches!(&one.members[..], [only] if is_replica(only))
+        is_for_primary
+            && !suggests_reads(&one.pool.name)
+            && matches!(&one.members[..], [only] if is_replica(only))
     };
-    let first = pooler
-        .pools
-        .first()
-        .filter(|_| pooler.pools.iter().all(is_misrouted) && !suggests_reads(&pooler.pod.meta.name))?;
-    let predicate = format!("has a PgBouncer that connects only to {}, a replica", first.members.first()?);
-    let finding = Finding::new(Severity::Critical, Code::PoolerMisrouted, pooler.pod, predicate);
+    let first = pooler.pools.first().filter(|_| {
+        pooler.pools.iter().all(is_misrouted) && !suggests_reads(&pooler.pod.meta.name)
+    })?;
+    let predicate = format!(
+        "has a PgBouncer that connects only to {}, a replica",
+        first.members.first()?
+    );
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::PoolerMisrouted,
+        pooler.pod,
+        predicate,
+    );
     Some(
         finding
             .evidence(format!("host={}", first.pool.host))
             .why("writes through it fail")
-            .option(format!("set its host to a Service that selects the primary, {primary}"), None),
+            .option(
+                format!("set its host to a Service that selects the primary, {primary}"),
+                None,
+            ),
     )
 }
 
 fn find_broken_proxy(context: &SetContext<'_>, primary: &PodName) -> Option<Finding> {
-    let why = context.pods().flat_map(|pod| context.index.outputs(pod)).find_map(pgpool::failure)?;
-    let service = proxy(context.index.services_in(context.namespace()), context.workload)?;
+    let why = context
+        .pods()
+        .flat_map(|pod| context.index.outputs(pod))
+        .find_map(pgpool::failure)?;
+    let service = proxy(
+        context.index.services_in(context.namespace()),
+        context.workload,
+    )?;
     let predicate = format!("passes no writes to the primary, {primary}");
-    let finding =
-        Finding::new(Severity::Critical, Code::PoolerMisrouted, Subject::Service(service.to_owned()), predicate);
-    let selector = &context.index.service(context.namespace(), service)?.selector;
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::PoolerMisrouted,
+        Subject::Service(service.to_owned()),
+        predicate,
+    );
+    let selector = &context
+        .index
+        .service(context.namespace(), service)?
+        .selector;
     // An empty selector would select the members too.
-    let restart = (!selector.is_empty()).then(|| context.change(Change::RestartProxy(selector.clone())));
-    let action = "unless a failover has just begun, restart Pgpool-II, so that it looks for the primary again";
-    Some(finding.evidence(why).why("its clients cannot write").option(action, restart))
+    let restart =
+        (!selector.is_empty()).then(|| context.change(Change::RestartProxy(selector.clone())));
+    let action = "unless a failover has just begun, restart Pgpool-II, so that it looks for the \
+                  primary again";
+    Some(
+        finding
+            .evidence(why)
+            .why("its clients cannot write")
+            .option(action, restart),
+    )
 }

@@ -13,7 +13,8 @@ use crate::analyze::facts::leadership::{
 };
 use crate::analyze::{Criteria, names};
 use crate::model::{
-    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Resource, Role, Severity, Topology, Variant, Wording,
+    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Resource, Role, Severity, Topology,
+    Variant, Wording,
 };
 use crate::phrase;
 
@@ -31,7 +32,12 @@ pub(crate) fn find(
     criteria: &Criteria,
     findings: &mut Vec<Finding>,
 ) {
-    let cluster = ReplicationCheck { database, topology, replication, max_lag_bytes: criteria.max_lag_bytes };
+    let cluster = ReplicationCheck {
+        database,
+        topology,
+        replication,
+        max_lag_bytes: criteria.max_lag_bytes,
+    };
     cluster.check_primaries(findings);
     cluster.check_divergence(findings);
     for member in &topology.members {
@@ -43,8 +49,15 @@ pub(crate) fn find(
     cluster.check_membership(findings);
     // An engine words each finding, and makes its command, for one object.
     let alone = |finding: &Finding| {
-        let form = if finding.form == Form::Sentence { Form::Sentence } else { Form::Alone };
-        Finding { form, ..finding.clone() }
+        let form = if finding.form == Form::Sentence {
+            Form::Sentence
+        } else {
+            Form::Alone
+        };
+        Finding {
+            form,
+            ..finding.clone()
+        }
     };
     findings.extend(topology.findings.iter().map(alone));
 }
@@ -52,12 +65,26 @@ pub(crate) fn find(
 /// The old primary of a failover, if it has started again beside the new one.
 fn stale_primary(primaries: &[&Member]) -> Option<Finding> {
     let [one, other] = primaries else { return None };
-    let (old, new) = if one.timeline? < other.timeline? { (one, other) } else { (other, one) };
-    let has_replicas = |member: &Member| member.followers.as_ref().map(|followers| !followers.is_empty());
-    let is_stale =
-        old.system_id == new.system_id && old.timeline < new.timeline && has_replicas(new)? && !has_replicas(old)?;
+    let (old, new) = if one.timeline? < other.timeline? {
+        (one, other)
+    } else {
+        (other, one)
+    };
+    let has_replicas = |member: &Member| {
+        member
+            .followers
+            .as_ref()
+            .map(|followers| !followers.is_empty())
+    };
+    let is_stale = old.system_id == new.system_id
+        && old.timeline < new.timeline
+        && has_replicas(new)?
+        && !has_replicas(old)?;
     let predicate = "is a second primary";
-    let evidence = format!("{} was promoted later (timeline {}), and has the replicas", new.pod, new.timeline?);
+    let evidence = format!(
+        "{} was promoted later (timeline {}), and has the replicas",
+        new.pod, new.timeline?
+    );
     is_stale.then(|| {
         Finding::new(Severity::Critical, Code::StalePrimary, &old.pod, predicate)
             .evidence(evidence)
@@ -66,59 +93,109 @@ fn stale_primary(primaries: &[&Member]) -> Option<Finding> {
 }
 
 impl ReplicationCheck<'_, '_> {
-    fn workload_finding(&self, severity: Severity, code: Code, predicate: impl Into<String>) -> Finding {
-        Finding::new(severity, code, self.database.first().workload.database_subject(), predicate)
+    fn workload_finding(
+        &self,
+        severity: Severity,
+        code: Code,
+        predicate: impl Into<String>,
+    ) -> Finding {
+        Finding::new(
+            severity,
+            code,
+            self.database.first().workload.database_subject(),
+            predicate,
+        )
     }
 
     /// Separating the StatefulSets silently would hide a split brain.
     fn with_grouping_hint(&self, why: &str) -> String {
-        self.database.first().workload.database.as_ref().map_or_else(|| why.to_owned(), |database| format!(
-            "{why}; if the StatefulSets of {} are separate databases, give each its own value of the annotation {DATABASE_ANNOTATION}",
-            database.grouped_by
-        ))
+        self.database
+            .first()
+            .workload
+            .database
+            .as_ref()
+            .map_or_else(
+                || why.to_owned(),
+                |database| {
+                    format!(
+                        "{why}; if the StatefulSets of {} are separate databases, give each its \
+                         own value of the annotation {DATABASE_ANNOTATION}",
+                        database.grouped_by
+                    )
+                },
+            )
     }
 
     /// Offers to keep each of the primaries, with the data that it has.
     fn with_choices(&self, finding: Finding, primaries: &[&Member]) -> Finding {
         let set = self.database.first();
         let keep = |finding: Finding, Member { pod, unshared, .. }: &&Member| {
-            let data = unshared.as_ref().map(|data| format!(", which has {data}")).unwrap_or_default();
-            let promote = set.plugin(Request::Promote { database: set.workload.name(), to: Some(pod.clone()) });
+            let data = unshared
+                .as_ref()
+                .map(|data| format!(", which has {data}"))
+                .unwrap_or_default();
+            let promote = set.plugin(Request::Promote {
+                database: set.workload.name(),
+                to: Some(pod.clone()),
+            });
             finding.option(format!("keep {pod}{data}"), promote)
         };
         // The one that was promoted last comes first.
-        let by_timeline = primaries.iter().sorted_by_key(|member| std::cmp::Reverse(member.timeline));
-        by_timeline.filter(|_| self.topology.has_manual_roles()).fold(finding, keep)
+        let by_timeline = primaries
+            .iter()
+            .sorted_by_key(|member| std::cmp::Reverse(member.timeline));
+        by_timeline
+            .filter(|_| self.topology.has_manual_roles())
+            .fold(finding, keep)
     }
 
     fn check_primaries(&self, findings: &mut Vec<Finding>) {
         match &self.replication.leadership {
             Leadership::None | Leadership::NoneKnown(_)
-                if self.topology.findings.iter().any(|one| one.code == Code::NoPrimary) => {}
-            Leadership::Unknown if self.topology.has_lost_majority => findings.extend(self.majority_on_failed_nodes()),
-            Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {}
+                if self
+                    .topology
+                    .findings
+                    .iter()
+                    .any(|one| one.code == Code::NoPrimary) => {}
+            Leadership::Unknown if self.topology.has_lost_majority => {
+                findings.extend(self.majority_on_failed_nodes())
+            }
+            Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {
+            }
             Leadership::Several(primaries) => {
-                let on = |member: &Member| member.timeline.map(|timeline| format!(" (timeline {timeline})"));
+                let on = |member: &Member| {
+                    member
+                        .timeline
+                        .map(|timeline| format!(" (timeline {timeline})"))
+                };
                 let names: Vec<String> = primaries
                     .iter()
                     .map(|member| format!("{}{}", member.pod, on(member).unwrap_or_default()))
                     .collect();
                 let predicate = format!("has {} primaries", names.len());
                 let evidence = phrase::list(&names);
-                let why =
-                    "each accepts writes that the others do not have: first disconnect the clients from all but one";
-                let finding =
-                    self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate).evidence(evidence);
-                let finding = finding.variant(Variant::Independent).why(self.with_grouping_hint(why));
+                let why = "each accepts writes that the others do not have: first disconnect the \
+                           clients from all but one";
+                let finding = self
+                    .workload_finding(Severity::Critical, Code::TwoPrimaries, predicate)
+                    .evidence(evidence);
+                let finding = finding
+                    .variant(Variant::Independent)
+                    .why(self.with_grouping_hint(why));
                 findings.extend(
-                    [finding].into_iter().chain(stale_primary(primaries)).map(|one| self.with_choices(one, primaries)),
+                    [finding]
+                        .into_iter()
+                        .chain(stale_primary(primaries))
+                        .map(|one| self.with_choices(one, primaries)),
                 );
             }
             Leadership::None => {
                 let members = self.topology.members.len();
                 let external = external_source(self.database, self.topology);
                 let none = if let Some(host) = external {
-                    format!("its members cannot replicate from {host}, which is outside this database")
+                    format!(
+                        "its members cannot replicate from {host}, which is outside this database"
+                    )
                 } else if members == 1 {
                     "its only member accepts no writes".to_owned()
                 } else {
@@ -132,28 +209,52 @@ impl ReplicationCheck<'_, '_> {
                 );
             }
             Leadership::NoneKnown(_) if self.replication.is_primary_unqueried => {}
-            Leadership::NoneKnown(unresponsive) => findings.push(self.no_known_primary(unresponsive)),
+            Leadership::NoneKnown(unresponsive) => {
+                findings.push(self.no_known_primary(unresponsive))
+            }
         }
     }
 
-    /// Members that all fail for another reason usually have one cause, and find each other again when that is mended.
+    /// Members that all fail for another reason usually have one cause, and find each other again
+    /// when that is mended.
     fn majority_on_failed_nodes(&self) -> Option<Finding> {
-        let is_down = |one: &&OrdinalContext<'_>| one.wanted && one.node.is_some_and(|node| !node.is_ready());
-        let (down, all) = (self.database.ordinals().filter(is_down).count(), self.database.replicas());
-        let is_reported = self.topology.findings.iter().any(|one| one.code == Code::NoPrimary);
+        let is_down =
+            |one: &&OrdinalContext<'_>| one.wanted && one.node.is_some_and(|node| !node.is_ready());
+        let (down, all) = (
+            self.database.ordinals().filter(is_down).count(),
+            self.database.replicas(),
+        );
+        let is_reported = self
+            .topology
+            .findings
+            .iter()
+            .any(|one| one.code == Code::NoPrimary);
         (2 * down >= all && !is_reported).then(|| {
             self.workload_finding(Severity::Critical, Code::NoPrimary, "has lost its majority")
-                .evidence(format!("{down} of {all} members are on nodes that are down"))
+                .evidence(format!(
+                    "{down} of {all} members are on nodes that are down"
+                ))
                 .why("nothing can be written")
         })
     }
 
-    /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
+    /// Reports that no primary responded. If a replica still receives changes, a primary is
+    /// probably running.
     fn no_known_primary(&self, unresponsive: &[&Member]) -> Finding {
         let any_receiving = self.topology.members.iter().any(is_receiving);
-        let severity = if any_receiving { Severity::Warning } else { Severity::Critical };
-        let names: Vec<String> = unresponsive.iter().map(|member| member.pod.to_string()).collect();
-        let mut reasons: Vec<&str> = unresponsive.iter().filter_map(|member| member.role.why()).collect();
+        let severity = if any_receiving {
+            Severity::Warning
+        } else {
+            Severity::Critical
+        };
+        let names: Vec<String> = unresponsive
+            .iter()
+            .map(|member| member.pod.to_string())
+            .collect();
+        let mut reasons: Vec<&str> = unresponsive
+            .iter()
+            .filter_map(|member| member.role.why())
+            .collect();
         reasons.dedup();
         let predicate = "has no known primary";
         let evidence = format!("{} unknown ({})", roles_of(&names), reasons.join("; "));
@@ -162,11 +263,17 @@ impl ReplicationCheck<'_, '_> {
         } else {
             "writes may fail"
         };
-        self.workload_finding(severity, Code::NoPrimary, predicate).evidence(evidence).why(why)
+        self.workload_finding(severity, Code::NoPrimary, predicate)
+            .evidence(evidence)
+            .why(why)
     }
 
     fn check_divergence(&self, findings: &mut Vec<Finding>) {
-        let leader = self.topology.members.iter().find(|member| is_leader(member));
+        let leader = self
+            .topology
+            .members
+            .iter()
+            .find(|member| is_leader(member));
         let has_several = matches!(self.replication.leadership, Leadership::Several(_));
         let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
         for member in &self.topology.members {
@@ -179,37 +286,74 @@ impl ReplicationCheck<'_, '_> {
         let is_majority = |members: &&Vec<&Member>| 2 * members.len() > self.topology.members.len();
         let main = match leader {
             _ if clusters.len() < 2 || self.database.sets.len() > 1 => None,
-            Some(leader) if !has_several => original.filter(|members| members[0].system_id != leader.system_id),
+            Some(leader) if !has_several => {
+                original.filter(|members| members[0].system_id != leader.system_id)
+            }
             _ => original.or_else(|| clusters.values().find(is_majority)),
         };
         if let Some(main) = main {
-            let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());
+            let names = names::list(
+                &main
+                    .iter()
+                    .map(|member| member.pod.to_string())
+                    .collect::<Vec<_>>(),
+            );
             let evidence = evidence.unwrap_or_default();
-            for member in clusters.values().flatten().filter(|member| member.system_id != main[0].system_id) {
+            for member in clusters
+                .values()
+                .flatten()
+                .filter(|member| member.system_id != main[0].system_id)
+            {
                 findings.push(
-                    Finding::new(Severity::Critical, Code::SeparateCluster, &member.pod, "is in a separate cluster")
-                        .evidence(format!("another cluster ID than {names}{evidence}"))
-                        .why("each cluster has its own data; either may have started empty, also the larger one"),
+                    Finding::new(
+                        Severity::Critical,
+                        Code::SeparateCluster,
+                        &member.pod,
+                        "is in a separate cluster",
+                    )
+                    .evidence(format!("another cluster ID than {names}{evidence}"))
+                    .why(
+                        "each cluster has its own data; either may have started empty, also the \
+                         larger one",
+                    ),
                 );
             }
             return;
         }
         for (member, how) in &self.replication.diverged {
-            // An older timeline is no proof: the member may have stopped before the newer one began.
+            // An older timeline is no proof: the member may have stopped before the newer one
+            // began.
             let why = match leader {
                 Some(leader) if leader.system_id != member.system_id => {
                     "either of them may have started empty".to_owned()
                 }
                 Some(leader) if leader.timeline > member.timeline => format!(
-                    "it may only be behind: make it replicate from {}, and rewind or re-clone it only if that fails",
+                    "it may only be behind: make it replicate from {}, and rewind or re-clone it \
+                     only if that fails",
                     leader.pod
                 ),
-                _ => "it must be rewound or re-cloned, and may have unreplicated transactions".to_owned(),
+                _ => "it must be rewound or re-cloned, and may have unreplicated transactions"
+                    .to_owned(),
             };
-            let Wording { predicate, evidence, .. } = how.wording();
-            let variant = matches!(how, Divergence::Timeline { .. }).then_some(Variant::OtherTimeline);
-            let finding = Finding::new(Severity::Critical, Code::TimelineDiverged, &member.pod, predicate);
-            findings.push(finding.optional_evidence(evidence).variant(variant).why(why));
+            let Wording {
+                predicate,
+                evidence,
+                ..
+            } = how.wording();
+            let variant =
+                matches!(how, Divergence::Timeline { .. }).then_some(Variant::OtherTimeline);
+            let finding = Finding::new(
+                Severity::Critical,
+                Code::TimelineDiverged,
+                &member.pod,
+                predicate,
+            );
+            findings.push(
+                finding
+                    .optional_evidence(evidence)
+                    .variant(variant)
+                    .why(why),
+            );
         }
         if leader.is_none() && clusters.len() > 1 {
             let predicate = format!("has members of {} different clusters", clusters.len());
@@ -228,31 +372,60 @@ impl ReplicationCheck<'_, '_> {
         let pvc = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first();
         let claim = |member: &&Member| pvc(member)?.claim;
         let used = |member: &&Member| Some(pvc(member)?.usage?.used_bytes);
-        let others =
-            |own: &'m Member| clusters.values().flatten().filter(move |other| other.system_id != own.system_id);
-        let is_oldest = |own: &&'m Member| claim(own).is_some_and(|one| one.predates(others(own).filter_map(claim)));
-        let is_fullest = |own: &&'m Member| {
-            others(own).all(|other| used(other).zip(used(own)).is_some_and(|(less, more)| less < more / 4))
+        let others = |own: &'m Member| {
+            clusters
+                .values()
+                .flatten()
+                .filter(move |other| other.system_id != own.system_id)
         };
-        let oldest = clusters.values().find(|members| members.iter().any(is_oldest));
-        let fullest = clusters.values().find(|members| members.iter().any(is_fullest));
-        oldest.zip(Some(", whose PVCs are older")).or(fullest.zip(Some(", whose volumes have much more data")))
+        let is_oldest = |own: &&'m Member| {
+            claim(own).is_some_and(|one| one.predates(others(own).filter_map(claim)))
+        };
+        let is_fullest = |own: &&'m Member| {
+            others(own).all(|other| {
+                used(other)
+                    .zip(used(own))
+                    .is_some_and(|(less, more)| less < more / 4)
+            })
+        };
+        let oldest = clusters
+            .values()
+            .find(|members| members.iter().any(is_oldest));
+        let fullest = clusters
+            .values()
+            .find(|members| members.iter().any(is_fullest));
+        oldest
+            .zip(Some(", whose PVCs are older"))
+            .or(fullest.zip(Some(", whose volumes have much more data")))
     }
 
     fn check_replica(&self, member: &Member, findings: &mut Vec<Finding>) {
-        let follows = matches!(member.role.value(), Some(Role::Replica | Role::StandbyLeader));
+        let follows = matches!(
+            member.role.value(),
+            Some(Role::Replica | Role::StandbyLeader)
+        );
         if !follows {
             return;
         }
         let may_have_primary = !matches!(self.replication.leadership, Leadership::None);
         let has_diverged = self.replication.divergence_of(&member.pod).is_some();
-        if let Some(note) = first_sync(self.database.first(), self.database.ordinal_of(&member.pod), member) {
+        if let Some(note) = first_sync(
+            self.database.first(),
+            self.database.ordinal_of(&member.pod),
+            member,
+        ) {
             return findings.push(note);
         }
-        findings.extend(self.check_own_address(member).or_else(|| self.check_source_name(member)));
+        findings.extend(
+            self.check_own_address(member)
+                .or_else(|| self.check_source_name(member)),
+        );
         if is_disconnected(member) && may_have_primary && !has_diverged {
             // An error of the server, with its own colon, is too long for the headline.
-            let error = member.replication.as_ref().filter(|state| state.contains(": "));
+            let error = member
+                .replication
+                .as_ref()
+                .filter(|state| state.contains(": "));
             let state = member
                 .replication
                 .as_ref()
@@ -265,36 +438,72 @@ impl ReplicationCheck<'_, '_> {
                 &member.pod,
                 format!("receives no changes{state}"),
             );
-            findings.push(finding.optional_evidence(error).why("the lag keeps growing"));
+            findings.push(
+                finding
+                    .optional_evidence(error)
+                    .why("the lag keeps growing"),
+            );
         }
         if member.replay_paused {
             findings.push(
-                Finding::new(Severity::Warning, Code::ReplayPaused, &member.pod, "has replay paused")
-                    .why("it receives changes but does not apply them until replay is resumed"),
+                Finding::new(
+                    Severity::Warning,
+                    Code::ReplayPaused,
+                    &member.pod,
+                    "has replay paused",
+                )
+                .why("it receives changes but does not apply them until replay is resumed"),
             );
         }
-        let is_delayed = self.topology.finding_about(&member.pod, Code::ReplayDelayed).is_some();
-        let Some(lag) = member.lag.as_ref().filter(|_| !is_delayed) else { return };
-        if let Some(bytes) = lag.bytes.value().filter(|bytes| **bytes > self.max_lag_bytes) {
-            let delay = lag.delay_ms.value().map(|delay| format!(" ({})", phrase::delay(*delay))).unwrap_or_default();
+        let is_delayed = self
+            .topology
+            .finding_about(&member.pod, Code::ReplayDelayed)
+            .is_some();
+        let Some(lag) = member.lag.as_ref().filter(|_| !is_delayed) else {
+            return;
+        };
+        if let Some(bytes) = lag
+            .bytes
+            .value()
+            .filter(|bytes| **bytes > self.max_lag_bytes)
+        {
+            let delay = lag
+                .delay_ms
+                .value()
+                .map(|delay| format!(" ({})", phrase::delay(*delay)))
+                .unwrap_or_default();
             let limit = phrase::bytes(self.max_lag_bytes);
             findings.push(
                 Finding::new(
                     Severity::Warning,
                     Code::LagHigh,
                     &member.pod,
-                    format!("is {}{delay} behind, limit {limit} (--max-lag)", phrase::bytes(*bytes)),
+                    format!(
+                        "is {}{delay} behind, limit {limit} (--max-lag)",
+                        phrase::bytes(*bytes)
+                    ),
                 )
-                .why("reads from it are outdated; changes that it has not received are lost if the primary fails"),
+                .why(
+                    "reads from it are outdated; changes that it has not received are lost if the \
+                     primary fails",
+                ),
             );
         }
     }
 
     fn check_own_address(&self, member: &Member) -> Option<Finding> {
         let own = self.database.ordinal_of(&member.pod)?.pod?.ip.as_ref();
-        let source = member.source.as_ref().filter(|source| is_disconnected(member) && own == Some(source))?;
+        let source = member
+            .source
+            .as_ref()
+            .filter(|source| is_disconnected(member) && own == Some(source))?;
         let predicate = format!("replicates from its own address, {source}");
-        let finding = Finding::new(Severity::Warning, Code::AddressesChanged, &member.pod, predicate);
+        let finding = Finding::new(
+            Severity::Warning,
+            Code::AddressesChanged,
+            &member.pod,
+            predicate,
+        );
         Some(
             finding
                 .why("it may have got the IP address of an earlier primary")
@@ -304,18 +513,36 @@ impl ReplicationCheck<'_, '_> {
 
     /// A replica that tries a name which leads to no pod, although the primary runs here.
     fn check_source_name(&self, member: &Member) -> Option<Finding> {
-        let (set, primary) = (self.database.first(), self.topology.primaries().exactly_one().ok()?);
+        let (set, primary) = (
+            self.database.first(),
+            self.topology.primaries().exactly_one().ok()?,
+        );
         let source = member
             .source
             .as_ref()
             .filter(|host| is_disconnected(member) && host.parse::<std::net::IpAddr>().is_err())?;
         let exists = self.database.ordinals().any(|one| one.is_host(source))
-            || set.index.services_in(set.namespace()).iter().any(|service| service.is_host(source));
+            || set
+                .index
+                .services_in(set.namespace())
+                .iter()
+                .any(|service| service.is_host(source));
         (!exists && set.index.has_read(Resource::Services)).then(|| {
-            let predicate =
-                format!("replicates from {source}, which is no pod of the database and no Service of its namespace");
-            Finding::new(Severity::Warning, Code::AddressesChanged, &member.pod, predicate).option(
-                format!("if {} has all data, make that its source wherever this name is configured", primary.pod),
+            let predicate = format!(
+                "replicates from {source}, which is no pod of the database and no Service of its \
+                 namespace"
+            );
+            Finding::new(
+                Severity::Warning,
+                Code::AddressesChanged,
+                &member.pod,
+                predicate,
+            )
+            .option(
+                format!(
+                    "if {} has all data, make that its source wherever this name is configured",
+                    primary.pod
+                ),
                 None,
             )
         })
@@ -323,30 +550,56 @@ impl ReplicationCheck<'_, '_> {
 
     /// Replicas that all try an IP address which no pod has, although every pod runs.
     fn check_source_addresses(&self) -> Option<Finding> {
-        let mut sources =
-            self.topology.members.iter().filter(|member| is_disconnected(member)).map(|member| &member.source);
-        let source = sources.next()?.as_ref().filter(|source| source.parse::<std::net::IpAddr>().is_ok())?;
-        let is_other = |ordinal: &OrdinalContext<'_>| ordinal.is_running() && !ordinal.is_host(source);
+        let mut sources = self
+            .topology
+            .members
+            .iter()
+            .filter(|member| is_disconnected(member))
+            .map(|member| &member.source);
+        let source = sources
+            .next()?
+            .as_ref()
+            .filter(|source| source.parse::<std::net::IpAddr>().is_ok())?;
+        let is_other =
+            |ordinal: &OrdinalContext<'_>| ordinal.is_running() && !ordinal.is_host(source);
         let is_service = self.database.first().index.is_service_address(source);
-        (!is_service && sources.all(|other| other.as_ref() == Some(source)) && self.database.ordinals().all(is_other))
-            .then(|| {
-                let predicate = format!("has replicas of {source}, which is not the address of any of its pods");
-                let why = if self.topology.members.iter().any(|member| member.has_foreign_source) {
-                    "another server responds there: these replicas serve its data"
-                } else {
-                    "unless that is an external server, the primary has got a new IP address"
-                };
-                self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate).why(why).option(
-                    "if the primary has all data, replace this address with its DNS name wherever it is configured",
+        (!is_service
+            && sources.all(|other| other.as_ref() == Some(source))
+            && self.database.ordinals().all(is_other))
+        .then(|| {
+            let predicate =
+                format!("has replicas of {source}, which is not the address of any of its pods");
+            let why = if self
+                .topology
+                .members
+                .iter()
+                .any(|member| member.has_foreign_source)
+            {
+                "another server responds there: these replicas serve its data"
+            } else {
+                "unless that is an external server, the primary has got a new IP address"
+            };
+            self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate)
+                .why(why)
+                .option(
+                    "if the primary has all data, replace this address with its DNS name wherever \
+                     it is configured",
                     None,
                 )
-            })
+        })
     }
 
     fn check_sync_standbys(&self, findings: &mut Vec<Finding>) {
-        let Some(rule) = &self.topology.sync else { return };
-        let Some(confirming) = rule.too_few() else { return };
-        let predicate = format!("has {confirming} of {} synchronous replicas ({})", rule.wanted, rule.setting);
+        let Some(rule) = &self.topology.sync else {
+            return;
+        };
+        let Some(confirming) = rule.too_few() else {
+            return;
+        };
+        let predicate = format!(
+            "has {confirming} of {} synchronous replicas ({})",
+            rule.wanted, rule.setting
+        );
         findings.push(
             self.workload_finding(Severity::Critical, Code::SyncStandbyMissing, predicate)
                 .why("commits wait until enough replicas confirm"),
@@ -355,7 +608,11 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_membership(&self, findings: &mut Vec<Finding>) {
         // In a split cluster, the member list is that of one side.
-        let without_pod = self.topology.members_without_pod.value().filter(|_| !self.topology.has_several_clusters());
+        let without_pod = self
+            .topology
+            .members_without_pod
+            .value()
+            .filter(|_| !self.topology.has_several_clusters());
         for name in without_pod.into_iter().flatten() {
             let finding = self
                 .workload_finding(
@@ -366,17 +623,37 @@ impl ReplicationCheck<'_, '_> {
                 .why("the database still counts it as a member, for example for its quorum");
             let finding = if self.topology.has_manual_roles() {
                 let database = self.database.first().workload.database_name();
-                finding.why("it replicates from a member, and no command of this plugin would change it").option(
-                    format!("if it runs in another StatefulSet, annotate both with {DATABASE_ANNOTATION}={database}"),
-                    None,
-                )
+                finding
+                    .why(
+                        "it replicates from a member, and no command of this plugin would change \
+                         it",
+                    )
+                    .option(
+                        format!(
+                            "if it runs in another StatefulSet, annotate both with \
+                             {DATABASE_ANNOTATION}={database}"
+                        ),
+                        None,
+                    )
             } else {
                 finding
             };
-            findings.push(Finding { member: Some(name.clone()), ..finding });
+            findings.push(Finding {
+                member: Some(name.clone()),
+                ..finding
+            });
         }
-        let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();
-        for ordinal in self.database.ordinals().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
+        let known: BTreeSet<_> = self
+            .topology
+            .members
+            .iter()
+            .map(|member| &member.pod)
+            .collect();
+        for ordinal in self
+            .database
+            .ordinals()
+            .filter(|entry| entry.is_running() && !known.contains(&entry.name))
+        {
             findings.push(
                 Finding::new(
                     Severity::Warning,

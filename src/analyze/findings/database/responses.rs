@@ -6,13 +6,18 @@ use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext
 use crate::analyze::facts::state::{PATIENCE_SECONDS, STARTUP_GRACE_SECONDS};
 use crate::analyze::names;
 use crate::model::{
-    Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity, Subject, Topology,
+    Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity,
+    Subject, Topology,
 };
 use crate::{engines, phrase};
 
 /// Findings about a database because of which members do not serve.
-const EXPLAIN_IDLE_MEMBERS: [Code; 4] =
-    [Code::NoPrimary, Code::MemberNotServing, Code::MembersChanging, Code::UnfinishedRun];
+const EXPLAIN_IDLE_MEMBERS: [Code; 4] = [
+    Code::NoPrimary,
+    Code::MemberNotServing,
+    Code::MembersChanging,
+    Code::UnfinishedRun,
+];
 
 /// The states in which a member copies the data: of Redis, Group Replication and MongoDB.
 const SYNCING: [&str; 3] = ["syncing", "recovering", "STARTUP2"];
@@ -24,33 +29,68 @@ pub(crate) fn first_sync(
     member: &Member,
 ) -> Option<Finding> {
     let state = state_of(member).filter(|state| SYNCING.contains(state))?;
-    let age = context.index.seconds_since(ordinal?.pod?.meta.created).filter(|age| *age < PATIENCE_SECONDS)?;
+    let age = context
+        .index
+        .seconds_since(ordinal?.pod?.meta.created)
+        .filter(|age| *age < PATIENCE_SECONDS)?;
     let why = format!(
         "for at most {} so far; after {} this becomes a warning",
         phrase::duration(age),
         phrase::duration(PATIENCE_SECONDS)
     );
-    Some(Finding::new(Severity::Note, Code::MembersChanging, &member.pod, "is catching up").evidence(state).why(why))
+    Some(
+        Finding::new(
+            Severity::Note,
+            Code::MembersChanging,
+            &member.pod,
+            "is catching up",
+        )
+        .evidence(state)
+        .why(why),
+    )
 }
 
 fn state_of(member: &Member) -> Option<&str> {
     member.shown_as.as_deref().or(member.replication.as_deref())
 }
 
-/// Reports members that run without serving, unless a finding explains that: their readiness probes often pass.
-pub(crate) fn find_idle(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+/// Reports members that run without serving, unless a finding explains that: their readiness probes
+/// often pass.
+pub(crate) fn find_idle(
+    context: &SetContext<'_>,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
     let is_idle = |member: &&Member| member.role == Known::Value(Role::Detached);
-    let severity =
-        if topology.members.iter().all(|one| is_idle(&one)) { Severity::Critical } else { Severity::Warning };
-    for member in topology.members.iter().filter(is_idle).filter(|member| member.stores_data != Known::Value(false)) {
+    let severity = if topology.members.iter().all(|one| is_idle(&one)) {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    for member in topology
+        .members
+        .iter()
+        .filter(is_idle)
+        .filter(|member| member.stores_data != Known::Value(false))
+    {
         let explains = |finding: &Finding| {
             finding.subject.is_pod(&member.pod) && finding.code != Code::PodNotReady
-                || EXPLAIN_IDLE_MEMBERS.contains(&finding.code) && !matches!(finding.subject, Subject::Pod(_))
+                || EXPLAIN_IDLE_MEMBERS.contains(&finding.code)
+                    && !matches!(finding.subject, Subject::Pod(_))
         };
-        if context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.wanted) && !findings.iter().any(explains) {
+        if context
+            .ordinal_of(&member.pod)
+            .is_some_and(|ordinal| ordinal.wanted)
+            && !findings.iter().any(explains)
+        {
             let state = state_of(member).unwrap_or("it is neither the primary nor a replica");
-            let finding =
-                Finding::new(severity, Code::MemberNotServing, &member.pod, "runs without serving").evidence(state);
+            let finding = Finding::new(
+                severity,
+                Code::MemberNotServing,
+                &member.pod,
+                "runs without serving",
+            )
+            .evidence(state);
             let note = first_sync(context, context.ordinal_of(&member.pod), member);
             findings.push(note.unwrap_or_else(|| finding.why("it is no copy of the current data")));
         }
@@ -69,8 +109,15 @@ pub(crate) fn find_unresponsive(
     }
     // A member on a failed node has a finding about its pod already.
     let reachable = |ordinal: &&OrdinalContext<'_>| ordinal.node.is_none_or(Node::is_ready);
-    for entry in context.ordinals.iter().filter(|entry| entry.is_running()).filter(reachable) {
-        let (Some(pod), Some(member)) = (entry.pod, topology.member(&entry.name)) else { continue };
+    for entry in context
+        .ordinals
+        .iter()
+        .filter(|entry| entry.is_running())
+        .filter(reachable)
+    {
+        let (Some(pod), Some(member)) = (entry.pod, topology.member(&entry.name)) else {
+            continue;
+        };
         let mut outputs = context.index.outputs(pod).peekable();
         // If no member was queried, that is one finding: see `gaps`.
         if outputs.peek().is_none() && !context.index.has_read(Resource::Probes) {
@@ -83,21 +130,32 @@ pub(crate) fn find_unresponsive(
             Answer::Failed(why) => Some(why.as_str()),
             Answer::Ended { .. } => None,
         });
-        let age = context.index.seconds_since(entry.first_claim().and_then(|claim| claim.meta.created));
-        let is_first_start =
-            !entry.is_ready() && pod.restarts() == 0 && age.is_some_and(|age| age < STARTUP_GRACE_SECONDS);
+        let age = context
+            .index
+            .seconds_since(entry.first_claim().and_then(|claim| claim.meta.created));
+        let is_first_start = !entry.is_ready()
+            && pod.restarts() == 0
+            && age.is_some_and(|age| age < STARTUP_GRACE_SECONDS);
         let (severity, what, reason) = match (&member.role, failed) {
-            (Known::Unknown(_), _) if is_first_start => (Severity::Note, "is starting", "the role is not known yet"),
-            (Known::Unknown(why), failed) => (Severity::Warning, "has an unknown role", failed.unwrap_or(why)),
+            (Known::Unknown(_), _) if is_first_start => {
+                (Severity::Note, "is starting", "the role is not known yet")
+            }
+            (Known::Unknown(why), failed) => (
+                Severity::Warning,
+                "has an unknown role",
+                failed.unwrap_or(why),
+            ),
             (Known::Value(_), Some(failed)) => (Severity::Note, "has an incomplete status", failed),
             (Known::Value(_), None) => continue,
         };
-        let finding = Finding::new(severity, Code::ProbeFailed, &entry.name, what).evidence(phrase::clause(reason));
+        let finding = Finding::new(severity, Code::ProbeFailed, &entry.name, what)
+            .evidence(phrase::clause(reason));
         findings.push(finding);
     }
 }
 
-/// Reports the servers that could not be queried, once for each obstacle. They are not known to be broken, so this is only a note.
+/// Reports the servers that could not be queried, once for each obstacle. They are not known to be
+/// broken, so this is only a note.
 pub(crate) fn find_unqueried(
     database: &DatabaseContext<'_>,
     recognised: &Recognised,
@@ -105,8 +163,14 @@ pub(crate) fn find_unqueried(
     findings: &mut Vec<Finding>,
 ) {
     let mut pods: BTreeMap<&Obstacle, Vec<String>> = BTreeMap::new();
-    for (obstacle, member) in topology.members.iter().filter_map(|member| Some((member.obstacle.as_ref()?, member))) {
-        pods.entry(obstacle).or_default().push(member.pod.to_string());
+    for (obstacle, member) in topology
+        .members
+        .iter()
+        .filter_map(|member| Some((member.obstacle.as_ref()?, member)))
+    {
+        pods.entry(obstacle)
+            .or_default()
+            .push(member.pod.to_string());
     }
     for (obstacle, pods) in pods {
         let unknown = match pods.as_slice() {
@@ -117,12 +181,17 @@ pub(crate) fn find_unqueried(
         let (code, what, why) = match obstacle {
             Obstacle::NoCredentials(container) => (
                 Code::CredentialsMissing,
-                format!("no credentials for {} in container {container}", recognised.title),
+                format!(
+                    "no credentials for {} in container {container}",
+                    recognised.title
+                ),
                 "the server requires a login",
             ),
-            Obstacle::NoProgram { .. } => {
-                (Code::NotRead, obstacle.to_string(), "the query needs it, and the server may be well")
-            }
+            Obstacle::NoProgram { .. } => (
+                Code::NotRead,
+                obstacle.to_string(),
+                "the query needs it, and the server may be well",
+            ),
             Obstacle::Forbidden => (
                 Code::NotRead,
                 "missing permission to create pods/exec".to_owned(),
@@ -130,7 +199,10 @@ pub(crate) fn find_unqueried(
             ),
         };
         let subject = Subject::Unread(database.first().workload.database_name().to_owned());
-        let finding = Finding::sentence(Severity::Note, code, subject, what).evidence(format!("{unknown} unknown"));
-        findings.push(finding.why(format!("{why}; unknown counts as unsafe, so changes are refused")));
+        let finding = Finding::sentence(Severity::Note, code, subject, what)
+            .evidence(format!("{unknown} unknown"));
+        findings.push(finding.why(format!(
+            "{why}; unknown counts as unsafe, so changes are refused"
+        )));
     }
 }

@@ -10,7 +10,8 @@ use crate::phrase;
 /// An inactive slot that retains this many bytes is about to fill a volume of usual size.
 const CRITICAL_BYTES: u64 = 10 << 30;
 
-/// Minimum size at which a slot on a replica is reported: a failover manager maintains such slots itself.
+/// Minimum size at which a slot on a replica is reported: a failover manager maintains such slots
+/// itself.
 const ON_REPLICA_BYTES: u64 = 1 << 30;
 
 /// Size of a WAL segment. A server retains that much even without a slot.
@@ -27,17 +28,26 @@ enum WalRetention {
 
 impl WalRetention {
     fn of(slot: &Slot) -> Self {
-        if slot.spare_bytes.is_some() { Self::Limited } else { Self::Unlimited }
+        if slot.spare_bytes.is_some() {
+            Self::Limited
+        } else {
+            Self::Unlimited
+        }
     }
 
     fn why(self, slots: &[&Slot]) -> String {
         match self {
             Self::Unlimited => "WAL accumulates until the volume is full".to_owned(),
             Self::Limited => {
-                let spare = slots.iter().filter_map(|slot| slot.spare_bytes).min().unwrap_or_default();
+                let spare = slots
+                    .iter()
+                    .filter_map(|slot| slot.spare_bytes)
+                    .min()
+                    .unwrap_or_default();
                 let spare = phrase::bytes(spare);
                 format!(
-                    "after {spare} more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
+                    "after {spare} more WAL the slot is invalidated and its replica or subscriber \
+                     must be re-cloned"
                 )
             }
         }
@@ -47,11 +57,18 @@ impl WalRetention {
 /// Reports inactive slots, one finding for each member.
 pub(crate) fn find(topology: &Topology, findings: &mut Vec<Finding>) {
     let mut retained: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
-    for slot in topology.slots.iter().filter(|slot| !slot.active && is_reportable(topology, slot)) {
+    for slot in topology
+        .slots
+        .iter()
+        .filter(|slot| !slot.active && is_reportable(topology, slot))
+    {
         if slot.state.as_deref() == Some("lost") {
             findings.push(invalidated_finding(slot));
         } else {
-            retained.entry((&slot.pod, severity(slot), WalRetention::of(slot))).or_default().push(slot);
+            retained
+                .entry((&slot.pod, severity(slot), WalRetention::of(slot)))
+                .or_default()
+                .push(slot);
         }
     }
     for ((pod, severity, retention), slots) in retained {
@@ -67,7 +84,9 @@ fn is_reportable(topology: &Topology, slot: &Slot) -> bool {
 
 fn severity(slot: &Slot) -> Severity {
     match slot.retained_bytes {
-        Some(retained) if retained >= CRITICAL_BYTES && WalRetention::of(slot) == WalRetention::Unlimited => {
+        Some(retained)
+            if retained >= CRITICAL_BYTES && WalRetention::of(slot) == WalRetention::Unlimited =>
+        {
             Severity::Critical
         }
         Some(retained) if retained < SEGMENT_BYTES => Severity::Note,
@@ -76,7 +95,11 @@ fn severity(slot: &Slot) -> Severity {
 }
 
 fn invalidated_finding(slot: &Slot) -> Finding {
-    let predicate = format!("has {} {}, which was invalidated (wal_status lost)", kind(slot), slot.name);
+    let predicate = format!(
+        "has {} {}, which was invalidated (wal_status lost)",
+        kind(slot),
+        slot.name
+    );
     Finding::new(Severity::Warning, Code::SlotInactive, &slot.pod, predicate)
         .why("its replica or subscriber must be re-cloned")
 }
@@ -85,16 +108,32 @@ fn retaining_finding(severity: Severity, pod: &PodName, slots: &[&Slot]) -> Find
     let finding = |predicate: &str| Finding::new(severity, Code::SlotInactive, pod, predicate);
     let amount = |slot: &Slot| slot.retained_bytes.map(phrase::bytes);
     if let [slot] = slots {
-        let retained =
-            amount(slot).map_or_else(|| "an unknown amount of WAL".to_owned(), |bytes| format!("{bytes} of WAL"));
-        return finding(&format!("retains {retained} for inactive {} {}", kind(slot), slot.name));
+        let retained = amount(slot).map_or_else(
+            || "an unknown amount of WAL".to_owned(),
+            |bytes| format!("{bytes} of WAL"),
+        );
+        return finding(&format!(
+            "retains {retained} for inactive {} {}",
+            kind(slot),
+            slot.name
+        ));
     }
     let named = |slot: &&Slot| {
-        format!("{} {} ({})", kind(slot), slot.name, amount(slot).unwrap_or_else(|| "unknown".to_owned()))
+        format!(
+            "{} {} ({})",
+            kind(slot),
+            slot.name,
+            amount(slot).unwrap_or_else(|| "unknown".to_owned())
+        )
     };
-    finding("retains WAL for inactive slots").evidence(phrase::list(&slots.iter().map(named).collect_vec()))
+    finding("retains WAL for inactive slots")
+        .evidence(phrase::list(&slots.iter().map(named).collect_vec()))
 }
 
 fn kind(slot: &Slot) -> &'static str {
-    if slot.logical { "logical replication slot" } else { "replication slot" }
+    if slot.logical {
+        "logical replication slot"
+    } else {
+        "replication slot"
+    }
 }

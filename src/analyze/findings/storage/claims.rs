@@ -4,8 +4,8 @@ use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::analyze::facts::owners;
 use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
 use crate::model::{
-    Change, Claim, ClaimTemplate, Code, Command, Event, Expansion, Finding, Form, Request, Resource, Severity,
-    StorageClass, Variant, Verb,
+    Change, Claim, ClaimTemplate, Code, Command, Event, Expansion, Finding, Form, Request,
+    Resource, Severity, StorageClass, Variant, Verb,
 };
 use crate::phrase;
 
@@ -19,7 +19,12 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for template in &context.workload.claim_templates {
         findings.extend(check_template_size(context, template));
     }
-    let highest = context.ordinals.iter().rev().find(|ordinal| ordinal.pod.is_some()).map(|ordinal| ordinal.ordinal);
+    let highest = context
+        .ordinals
+        .iter()
+        .rev()
+        .find(|ordinal| ordinal.pod.is_some())
+        .map(|ordinal| ordinal.ordinal);
     for ordinal in &context.ordinals {
         let has_higher = highest.is_some_and(|highest| highest > ordinal.ordinal);
         for pvc in &ordinal.claims {
@@ -46,32 +51,56 @@ fn check_claim(
         findings.push(terminating_finding(context, ordinal, pvc));
     } else if claim.phase == "Lost" {
         // In the middle of an exchange, the other member has this volume already.
-        let holder = pvc
-            .volume
-            .and_then(|volume| context.index.claim(context.namespace(), volume.claim.as_ref()?.name.as_str()));
-        let is_half_exchanged = holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
-        findings.extend((!ordinal.is_fenced() && !is_half_exchanged).then(|| lost_finding(ordinal, pvc, claim)));
+        let holder = pvc.volume.and_then(|volume| {
+            context
+                .index
+                .claim(context.namespace(), volume.claim.as_ref()?.name.as_str())
+        });
+        let is_half_exchanged =
+            holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
+        findings.extend(
+            (!ordinal.is_fenced() && !is_half_exchanged).then(|| lost_finding(ordinal, pvc, claim)),
+        );
     } else if claim.phase == "Pending" {
         findings.extend(check_pending(context, pvc, claim));
     } else {
         findings.extend(check_resize(context, pvc, claim));
     }
-    findings.extend(pvc.template.and_then(|template| check_template_match(pvc, claim, template)));
+    findings.extend(
+        pvc.template
+            .and_then(|template| check_template_match(pvc, claim, template)),
+    );
 }
 
-fn report_missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Vec<Finding>) {
-    let finding = Finding::new(Severity::Critical, Code::ClaimMissing, &pvc.name, "does not exist");
+fn report_missing(
+    ordinal: &OrdinalContext<'_>,
+    pvc: &ClaimContext<'_>,
+    findings: &mut Vec<Finding>,
+) {
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::ClaimMissing,
+        &pvc.name,
+        "does not exist",
+    );
     findings.push(match (ordinal.pod, pvc.template) {
         (Some(_), None) => finding.why("the pod references it and cannot start without it"),
-        (Some(_), Some(_)) | (None, _) => {
-            finding.why("the controller creates an empty PVC with the next pod: the old data is not on it")
-        }
+        (Some(_), Some(_)) | (None, _) => finding.why(
+            "the controller creates an empty PVC with the next pod: the old data is not on it",
+        ),
     });
 }
 
-fn terminating_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> Finding {
-    let used =
-        if ordinal.pod.is_some() { format!(" as soon as pod {} is deleted", ordinal.name) } else { String::new() };
+fn terminating_finding(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    pvc: &ClaimContext<'_>,
+) -> Finding {
+    let used = if ordinal.pod.is_some() {
+        format!(" as soon as pod {} is deleted", ordinal.name)
+    } else {
+        String::new()
+    };
     let finding = Finding::new(
         Severity::Critical,
         Code::ClaimTerminating,
@@ -81,51 +110,87 @@ fn terminating_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, p
     match pvc.volume {
         Some(volume) if volume.is_fenced() => finding
             .why(format!(
-                "pv/{} is kept, but that ends the fence: {} then starts on an empty volume, possibly as a primary",
+                "pv/{} is kept, but that ends the fence: {} then starts on an empty volume, \
+                 possibly as a primary",
                 volume.meta.name, ordinal.name
             ))
-            .option("do not bind that PV again: it has the data of a former primary", None),
+            .option(
+                "do not bind that PV again: it has the data of a former primary",
+                None,
+            ),
         Some(volume) if volume.reclaim_policy == "Delete" => finding
             .why("its data is deleted with it unless the PV's policy is set to Retain first")
             .next(context.change(Change::RetainVolume(volume.name()))),
-        Some(volume) => finding.why(format!("pv/{} and its data are kept (reclaim policy Retain)", volume.meta.name)),
+        Some(volume) => finding.why(format!(
+            "pv/{} and its data are kept (reclaim policy Retain)",
+            volume.meta.name
+        )),
         None => finding.why("a deletion cannot be undone"),
     }
 }
 
 fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Finding {
-    let volume = claim.volume.as_ref().map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
+    let volume = claim
+        .volume
+        .as_ref()
+        .map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
     let finding = Finding::new(Severity::Critical, Code::ClaimLost, &pvc.name, "is Lost");
-    Finding { form: Form::Cause { plural: finding.predicate.clone() }, ..finding }
-        .evidence(format!(
-            "{volume} {}",
-            if pvc.volume.is_some() { "is no longer bound to it" } else { "does not exist" }
-        ))
-        .why(if ordinal.is_running() {
-            "do not delete or restart the pods: they still use the data, but a new pod could not mount it"
+    Finding {
+        form: Form::Cause {
+            plural: finding.predicate.clone(),
+        },
+        ..finding
+    }
+    .evidence(format!(
+        "{volume} {}",
+        if pvc.volume.is_some() {
+            "is no longer bound to it"
         } else {
-            "its data is unavailable until a PV of that name exists again"
-        })
+            "does not exist"
+        }
+    ))
+    .why(if ordinal.is_running() {
+        "do not delete or restart the pods: they still use the data, but a new pod could not mount \
+         it"
+    } else {
+        "its data is unavailable until a PV of that name exists again"
+    })
 }
 
-fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Finding> {
+fn check_pending(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    claim: &Claim,
+) -> Option<Finding> {
     let event = most_relevant_event(context, claim);
     let waits_for_consumer = event.is_some_and(Event::is_waiting_for_pod);
-    let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS);
+    let young = context
+        .index
+        .seconds_since(claim.meta.created)
+        .is_some_and(|age| age < STARTUP_GRACE_SECONDS);
     if young && event.is_none_or(|event| event.severity == "Normal") {
         return None;
     }
-    let finding = |severity, predicate: &str| Finding::new(severity, Code::ClaimPending, &pvc.name, predicate);
+    let finding = |severity, predicate: &str| {
+        Finding::new(severity, Code::ClaimPending, &pvc.name, predicate)
+    };
     if waits_for_consumer {
         return Some(
-            finding(Severity::Note, "is pending until its pod is scheduled").why("its volume is bound after that"),
+            finding(Severity::Note, "is pending until its pod is scheduled")
+                .why("its volume is bound after that"),
         );
     }
     let (variant, no_class) = missing_class(context, claim).unzip();
-    let reason =
-        no_class.or_else(|| event.map(|event| format!("{} ({})", phrase::clause(&event.message), event.reason)));
-    let gap = context.index.gap(Resource::Events).filter(|_| reason.is_none());
-    let unknown = gap.map(|gap| format!(" (reason unknown, no events: {})", gap.why)).unwrap_or_default();
+    let reason = no_class.or_else(|| {
+        event.map(|event| format!("{} ({})", phrase::clause(&event.message), event.reason))
+    });
+    let gap = context
+        .index
+        .gap(Resource::Events)
+        .filter(|_| reason.is_none());
+    let unknown = gap
+        .map(|gap| format!(" (reason unknown, no events: {})", gap.why))
+        .unwrap_or_default();
     Some(
         finding(Severity::Warning, &format!("is pending{unknown}"))
             .variant(variant)
@@ -139,12 +204,14 @@ fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim
 fn missing_class(context: &SetContext<'_>, claim: &Claim) -> Option<(Variant, String)> {
     let classes = context.index.classes();
     let reason = match claim.class.as_deref() {
-        None if !classes.iter().any(StorageClass::is_default) => {
-            (Variant::NoDefaultClass, "no StorageClass is named, and there is no default one".to_owned())
-        }
-        Some(class) if !class.is_empty() && context.index.class(class).is_none() => {
-            (Variant::UnknownClass, format!("there is no StorageClass {class}"))
-        }
+        None if !classes.iter().any(StorageClass::is_default) => (
+            Variant::NoDefaultClass,
+            "no StorageClass is named, and there is no default one".to_owned(),
+        ),
+        Some(class) if !class.is_empty() && context.index.class(class).is_none() => (
+            Variant::UnknownClass,
+            format!("there is no StorageClass {class}"),
+        ),
         None | Some(_) => return None,
     };
     (context.index.has_read(Resource::Classes) && claim.volume.is_none()).then_some(reason)
@@ -156,74 +223,125 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
     events.max_by_key(|event| (event.severity == "Warning", event.last_seen))
 }
 
-fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Finding> {
+fn check_resize(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    claim: &Claim,
+) -> Option<Finding> {
     let state = Some(claim.expansion()).filter(|state| *state != Expansion::Complete)?;
     let (requested, capacity) = (claim.requested_bytes, claim.capacity_bytes);
     let event = most_relevant_event(context, claim);
-    let failed = event.filter(|event| event.reason.ends_with("ResizeFailed")).map(|event| event.message.as_str());
+    let failed = event
+        .filter(|event| event.reason.ends_with("ResizeFailed"))
+        .map(|event| event.message.as_str());
     let sizes = match (capacity, requested) {
         (Some(capacity), Some(requested)) if requested > capacity => {
-            format!("has {} of the requested {}", phrase::bytes(capacity), phrase::bytes(requested))
+            format!(
+                "has {} of the requested {}",
+                phrase::bytes(capacity),
+                phrase::bytes(requested)
+            )
         }
         _ => "is being resized".to_owned(),
     };
-    let not_expandable =
-        claim.class.as_ref().and_then(|class| context.index.class(class)).filter(|class| !class.expandable);
-    let finding = |severity, why: String| Finding::new(severity, Code::ResizePending, &pvc.name, &sizes).why(why);
+    let not_expandable = claim
+        .class
+        .as_ref()
+        .and_then(|class| context.index.class(class))
+        .filter(|class| !class.expandable);
+    let finding = |severity, why: String| {
+        Finding::new(severity, Code::ResizePending, &pvc.name, &sizes).why(why)
+    };
     Some(match (state, failed, not_expandable) {
-        (Expansion::Infeasible(why), ..) => {
-            finding(Severity::Warning, format!("resizing is impossible: {}", phrase::clause(why)))
-                .option("request less with `resize --size`, or copy the data with `migrate --storage-class`", None)
-        }
-        (Expansion::Failing(why), ..) | (_, Some(why), _) => {
-            finding(Severity::Warning, format!("resizing failed: {}", phrase::clause(why)))
-        }
-        (_, _, Some(class)) => {
-            finding(Severity::Warning, format!("StorageClass {} forbids expansion", class.meta.name))
-        }
+        (Expansion::Infeasible(why), ..) => finding(
+            Severity::Warning,
+            format!("resizing is impossible: {}", phrase::clause(why)),
+        )
+        .option(
+            "request less with `resize --size`, or copy the data with `migrate --storage-class`",
+            None,
+        ),
+        (Expansion::Failing(why), ..) | (_, Some(why), _) => finding(
+            Severity::Warning,
+            format!("resizing failed: {}", phrase::clause(why)),
+        ),
+        (_, _, Some(class)) => finding(
+            Severity::Warning,
+            format!("StorageClass {} forbids expansion", class.meta.name),
+        ),
         (Expansion::AwaitsNode { .. }, ..) => {
             let why = "some drivers resize the file system only when the volume is mounted again";
-            let command = pvc.template.zip(requested).map(|(template, bytes)| resize_command(context, template, bytes));
-            finding(Severity::Warning, why.to_owned())
-                .option("finish the resize, with restarts if they are needed", command)
+            let command = pvc
+                .template
+                .zip(requested)
+                .map(|(template, bytes)| resize_command(context, template, bytes));
+            finding(Severity::Warning, why.to_owned()).option(
+                "finish the resize, with restarts if they are needed",
+                command,
+            )
         }
         (Expansion::InProgress(since), ..) => match context.index.seconds_since(
-            since.or(event.filter(|one| one.reason == "ExternalExpanding").and_then(|one| one.last_seen)),
+            since.or(event
+                .filter(|one| one.reason == "ExternalExpanding")
+                .and_then(|one| one.last_seen)),
         ) {
             Some(age) if age > EXPANSION_SECONDS => finding(
                 Severity::Warning,
                 format!(
-                    "stuck for {}: the driver may have no resizer, or may expand only detached volumes",
+                    "stuck for {}: the driver may have no resizer, or may expand only detached \
+                     volumes",
                     phrase::duration(age)
                 ),
             ),
-            _ => finding(Severity::Note, "the storage driver has not finished yet".to_owned()),
+            _ => finding(
+                Severity::Note,
+                "the storage driver has not finished yet".to_owned(),
+            ),
         },
         (Expansion::Complete, ..) => return None,
     })
 }
 
 /// The command that gives all PVCs of a template, and the template itself, this size in bytes.
-pub(crate) fn resize_command(context: &SetContext<'_>, template: &ClaimTemplate, bytes: u64) -> Command {
+pub(crate) fn resize_command(
+    context: &SetContext<'_>,
+    template: &ClaimTemplate,
+    bytes: u64,
+) -> Command {
     let template = (context.workload.claim_templates.len() > 1).then(|| template.name.clone());
-    context.plugin(Request::Resize { set: context.workload.name(), bytes, template })
+    context.plugin(Request::Resize {
+        set: context.workload.name(),
+        bytes,
+        template,
+    })
 }
 
 fn check_template_size(context: &SetContext<'_>, template: &ClaimTemplate) -> Option<Finding> {
-    let own =
-        context.desired_ordinals().flat_map(|ordinal| &ordinal.claims).filter(|pvc| pvc.template == Some(template));
+    let own = context
+        .desired_ordinals()
+        .flat_map(|ordinal| &ordinal.claims)
+        .filter(|pvc| pvc.template == Some(template));
     // A PV may be larger than requested, and an expansion that has failed is reported by itself.
-    let largest = own.filter_map(|pvc| pvc.claim?.requested_bytes.min(pvc.claim?.capacity_bytes)).max()?;
+    let largest = own
+        .filter_map(|pvc| pvc.claim?.requested_bytes.min(pvc.claim?.capacity_bytes))
+        .max()?;
     let size = template.size_bytes.filter(|size| *size < largest)?;
     // Some operators expand new PVCs themselves.
-    owners::of(context.workload).is_none_or(|owner| owner.is_gitops || !owner.reverts).then_some(())?;
+    owners::of(context.workload)
+        .is_none_or(|owner| owner.is_gitops || !owner.reverts)
+        .then_some(())?;
     let predicate = format!(
         "has PVCs of {}, but {} in volumeClaimTemplate {}",
         phrase::bytes(largest),
         phrase::bytes(size),
         template.name
     );
-    let finding = Finding::new(Severity::Warning, Code::TemplateSmaller, context.workload, predicate);
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::TemplateSmaller,
+        context.workload,
+        predicate,
+    );
     Some(
         finding
             .why("a new member gets a volume that may be too small for the data")
@@ -231,7 +349,11 @@ fn check_template_size(context: &SetContext<'_>, template: &ClaimTemplate) -> Op
     )
 }
 
-fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<Finding> {
+fn check_template_match(
+    pvc: &ClaimContext<'_>,
+    claim: &Claim,
+    template: &ClaimTemplate,
+) -> Option<Finding> {
     let differences: Vec<String> = [
         differs_in_size(claim, template),
         differs_in_class(claim, template),
@@ -256,11 +378,17 @@ fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimT
 /// A larger PVC is a finding about the template.
 fn differs_in_size(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
     let (have, want) = (claim.requested_bytes?, template.size_bytes?);
-    (have < want).then(|| format!("size is {}, not {}", phrase::bytes(have), phrase::bytes(want)))
+    (have < want).then(|| {
+        format!(
+            "size is {}, not {}",
+            phrase::bytes(have),
+            phrase::bytes(want)
+        )
+    })
 }
 
-/// A template without a class gets the default StorageClass of the day on which the PVC was created: nothing to
-/// compare.
+/// A template without a class gets the default StorageClass of the day on which the PVC was
+/// created: nothing to compare.
 fn differs_in_class(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
     let want = template.class.as_ref()?;
     let have = claim.class.as_deref().unwrap_or("none");
@@ -268,15 +396,31 @@ fn differs_in_class(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
 }
 
 fn differs_in_access(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
-    let lacking: Vec<&String> =
-        template.access_modes.iter().filter(|mode| !claim.access_modes.contains(mode)).collect();
+    let lacking: Vec<&String> = template
+        .access_modes
+        .iter()
+        .filter(|mode| !claim.access_modes.contains(mode))
+        .collect();
     (!lacking.is_empty()).then(|| {
-        format!("access modes are {}, not {}", claim.access_modes.join(", "), template.access_modes.join(", "))
+        format!(
+            "access modes are {}, not {}",
+            claim.access_modes.join(", "),
+            template.access_modes.join(", ")
+        )
     })
 }
 
 fn differs_in_mode(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
-    let or_default = |mode: &str| if mode.is_empty() { "Filesystem".to_owned() } else { mode.to_owned() };
-    let (have, want) = (or_default(&claim.volume_mode), or_default(&template.volume_mode));
+    let or_default = |mode: &str| {
+        if mode.is_empty() {
+            "Filesystem".to_owned()
+        } else {
+            mode.to_owned()
+        }
+    };
+    let (have, want) = (
+        or_default(&claim.volume_mode),
+        or_default(&template.volume_mode),
+    );
     (have != want).then(|| format!("volume mode is {have}, not {want}"))
 }

@@ -5,7 +5,9 @@ use itertools::Itertools;
 use crate::analyze::facts::OrphanedClaim;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, names};
-use crate::model::{Autoscaler, Change, ClaimName, Code, Finding, Member, Role, Severity, Topology};
+use crate::model::{
+    Autoscaler, Change, ClaimName, Code, Finding, Member, Role, Severity, Topology,
+};
 use crate::phrase;
 
 /// Reports orphaned PVCs, except those whose pods are still being removed.
@@ -18,24 +20,58 @@ pub(crate) fn find(
     let orphaned: Vec<&OrphanedClaim> = orphaned_claims
         .iter()
         .filter(|orphaned| orphaned.used_by.is_none() && orphaned.claim.phase != "Terminating")
-        .filter(|orphaned| context.ordinal_of(&context.workload.pod_name(orphaned.ordinal)).is_none())
+        .filter(|orphaned| {
+            context
+                .ordinal_of(&context.workload.pod_name(orphaned.ordinal))
+                .is_none()
+        })
         .collect();
-    let [first, ..] = orphaned.as_slice() else { return };
-    let names: Vec<String> = orphaned.iter().map(|orphaned| orphaned.claim.name.to_string()).collect();
-    let shown: Vec<String> = orphaned.iter().map(|orphaned| describe_orphan(orphaned)).collect();
-    let listed = if shown.len() <= 3 { phrase::list(&shown) } else { names::list(&names) };
+    let [first, ..] = orphaned.as_slice() else {
+        return;
+    };
+    let names: Vec<String> = orphaned
+        .iter()
+        .map(|orphaned| orphaned.claim.name.to_string())
+        .collect();
+    let shown: Vec<String> = orphaned
+        .iter()
+        .map(|orphaned| describe_orphan(orphaned))
+        .collect();
+    let listed = if shown.len() <= 3 {
+        phrase::list(&shown)
+    } else {
+        names::list(&names)
+    };
     let noun = if orphaned.len() == 1 { "pvc/" } else { "PVCs " };
     let is = if orphaned.len() == 1 { "is" } else { "are" };
-    let has_own_primary =
-        (context.workload.replicas > 0 || !topology.members.is_empty()) && topology.upstream.is_none();
-    let primary = orphaned.iter().find(|orphaned| has_own_primary && may_be_primary(context, topology, orphaned));
+    let has_own_primary = (context.workload.replicas > 0 || !topology.members.is_empty())
+        && topology.upstream.is_none();
+    let primary = orphaned
+        .iter()
+        .find(|orphaned| has_own_primary && may_be_primary(context, topology, orphaned));
     let idle = context.workload.replicas == 0 && primary.is_none();
-    let removable =
-        !idle && primary.is_none() && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
-    let reaches =
-        |scaler: &&Autoscaler| orphaned.iter().all(|one| i64::from(one.ordinal) < i64::from(scaler.max_replicas));
-    let is_expected = idle || primary.is_none() && context.index.autoscalers(context.workload).iter().any(reaches);
-    let old = if orphaned.len() == 1 { "this old data" } else { "their old data" };
+    let removable = !idle
+        && primary.is_none()
+        && orphaned
+            .iter()
+            .all(|orphaned| is_removable(context, topology, orphaned));
+    let reaches = |scaler: &&Autoscaler| {
+        orphaned
+            .iter()
+            .all(|one| i64::from(one.ordinal) < i64::from(scaler.max_replicas))
+    };
+    let is_expected = idle
+        || primary.is_none()
+            && context
+                .index
+                .autoscalers(context.workload)
+                .iter()
+                .any(reaches);
+    let old = if orphaned.len() == 1 {
+        "this old data"
+    } else {
+        "their old data"
+    };
     let why = if idle {
         format!("the StatefulSet is scaled to 0; scaling up reuses {old}")
     } else if let Some(primary) = primary {
@@ -44,22 +80,39 @@ pub(crate) fn find(
             context.workload.pod_name(primary.ordinal)
         )
     } else {
-        let pods = orphaned.iter().map(|orphaned| context.workload.pod_name(orphaned.ordinal).0).unique();
-        format!("{} would start with {old} after a scale-up", names::list(&pods.collect_vec()))
+        let pods = orphaned
+            .iter()
+            .map(|orphaned| context.workload.pod_name(orphaned.ordinal).0)
+            .unique();
+        format!(
+            "{} would start with {old} after a scale-up",
+            names::list(&pods.collect_vec())
+        )
     };
     let finding = Finding::sentence(
-        if is_expected { Severity::Note } else { Severity::Warning },
+        if is_expected {
+            Severity::Note
+        } else {
+            Severity::Warning
+        },
         Code::ClaimsOrphaned,
         &first.claim.name,
         format!("{noun}{listed} {is} orphaned"),
     )
     .evidence(describe_range(context));
     findings.push(if removable {
-        // A removed member may have been the primary, and have writes that no other one has received.
-        let action = format!("only if this data is not needed, delete {}", describe_deletion(&orphaned));
-        finding
-            .why(why)
-            .option(action, context.change(Change::DeleteClaims(names.into_iter().map(ClaimName).collect())))
+        // A removed member may have been the primary, and have writes that no other one has
+        // received.
+        let action = format!(
+            "only if this data is not needed, delete {}",
+            describe_deletion(&orphaned)
+        );
+        finding.why(why).option(
+            action,
+            context.change(Change::DeleteClaims(
+                names.into_iter().map(ClaimName).collect(),
+            )),
+        )
     } else {
         finding.why(why)
     });
@@ -68,22 +121,34 @@ pub(crate) fn find(
 fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {
     let is_replica = |member: &Member| member.role.value() == Some(&Role::Replica);
     topology.primaries().next().is_none()
-        && context.desired_ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
+        && context
+            .desired_ordinals()
+            .all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
 }
 
-/// Whether the primary may have been scaled away: all members are replicas, or a Service for writes still selects its pod.
+/// Whether the primary may have been scaled away: all members are replicas, or a Service for writes
+/// still selects its pod.
 fn may_be_primary(context: &SetContext<'_>, topology: &Topology, orphaned: &OrphanedClaim) -> bool {
     let mut labels = context.workload.template.labels.clone();
-    labels.insert(POD_NAME_LABEL.to_owned(), context.workload.pod_name(orphaned.ordinal).0);
-    let services = context.index.services_selecting(context.namespace(), &labels);
+    labels.insert(
+        POD_NAME_LABEL.to_owned(),
+        context.workload.pod_name(orphaned.ordinal).0,
+    );
+    let services = context
+        .index
+        .services_selecting(context.namespace(), &labels);
     has_only_replicas(context, topology)
-        || services.iter().any(|service| is_for_writes(service) && service.selector.contains_key(POD_NAME_LABEL))
+        || services
+            .iter()
+            .any(|service| is_for_writes(service) && service.selector.contains_key(POD_NAME_LABEL))
 }
 
 fn describe_range(context: &SetContext<'_>) -> String {
     let ordinals = context.workload.ordinals();
     match ordinals.end.checked_sub(1) {
-        Some(last) if last > ordinals.start => format!("the StatefulSet has ordinals {}-{last}", ordinals.start),
+        Some(last) if last > ordinals.start => {
+            format!("the StatefulSet has ordinals {}-{last}", ordinals.start)
+        }
         Some(last) if last == ordinals.start => format!("the StatefulSet has only ordinal {last}"),
         _ => "the StatefulSet has no ordinals".to_owned(),
     }
@@ -91,7 +156,10 @@ fn describe_range(context: &SetContext<'_>) -> String {
 
 fn describe_orphan(orphaned: &OrphanedClaim) -> String {
     let size = orphaned.claim.size_bytes.map(phrase::bytes);
-    let facts: Vec<String> = size.into_iter().chain(orphaned.node.as_ref().map(ToString::to_string)).collect();
+    let facts: Vec<String> = size
+        .into_iter()
+        .chain(orphaned.node.as_ref().map(ToString::to_string))
+        .collect();
     if facts.is_empty() {
         orphaned.claim.name.to_string()
     } else {
@@ -99,19 +167,29 @@ fn describe_orphan(orphaned: &OrphanedClaim) -> String {
     }
 }
 
-/// Whether to suggest deleting an orphaned PVC: only where all members have the same data and a replica is known to
-/// receive it. A shard of a partitioned database may exist nowhere else.
+/// Whether to suggest deleting an orphaned PVC: only where all members have the same data and a
+/// replica is known to receive it. A shard of a partitioned database may exist nowhere else.
 fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &OrphanedClaim) -> bool {
-    let claim = context.index.claim(context.namespace(), orphaned.claim.name.as_str());
+    let claim = context
+        .index
+        .claim(context.namespace(), orphaned.claim.name.as_str());
     let made_by_set = claim.is_some_and(|claim| {
-        !context.workload.selector.is_empty() && context.workload.selector.matches(&claim.meta.labels)
+        !context.workload.selector.is_empty()
+            && context.workload.selector.matches(&claim.meta.labels)
     });
     let one_primary = topology.primaries().count() == 1;
     let copies = topology.members.iter().any(|member| {
         member.role.value() == Some(&Role::Replica)
-            && member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
+            && member
+                .receiving
+                .as_ref()
+                .is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    let in_use = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.claim);
+    let in_use = context
+        .ordinals
+        .iter()
+        .flat_map(|ordinal| &ordinal.claims)
+        .filter_map(|pvc| pvc.claim);
     let may_be_original = claim.is_some_and(|claim| claim.predates(in_use));
     !may_be_original
         // The undo of a run may need the PVC.
@@ -123,9 +201,17 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
 }
 
 fn describe_deletion(orphaned: &[&OrphanedClaim]) -> String {
-    let with_volume = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Delete"));
-    let kept = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Retain"));
-    let (it, its) = if orphaned.len() == 1 { ("the PVC", "its volume") } else { ("the PVCs", "their volumes") };
+    let with_volume = orphaned
+        .iter()
+        .all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Delete"));
+    let kept = orphaned
+        .iter()
+        .all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Retain"));
+    let (it, its) = if orphaned.len() == 1 {
+        ("the PVC", "its volume")
+    } else {
+        ("the PVCs", "their volumes")
+    };
     if with_volume {
         format!("{it} and the data on {its} permanently")
     } else if kept {

@@ -7,7 +7,8 @@ use crate::phrase;
 /// Percentage from which a volume is reported.
 const FULL_PERCENT: u64 = 85;
 
-/// Percentage from which it is critical: the database is about to stop, and freeing space may need space.
+/// Percentage from which it is critical: the database is about to stop, and freeing space may need
+/// space.
 const CRITICAL_PERCENT: u64 = 95;
 
 /// A volume that is full sooner is reported at any percentage.
@@ -22,20 +23,42 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<Finding> {
+fn check_usage(
+    ordinal: &OrdinalContext<'_>,
+    pvc: &ClaimContext<'_>,
+    usage: &VolumeUsage,
+) -> Option<Finding> {
     let bytes = percent(usage.used_bytes, usage.usable_bytes())?;
-    let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
-    if bytes.max(inodes) < FULL_PERCENT && usage.seconds_until_full.is_none_or(|time| time > FULL_SOON_SECONDS) {
+    let inodes = usage
+        .used_inodes
+        .zip(usage.inodes)
+        .and_then(|(used, all)| percent(used, all))
+        .unwrap_or(0);
+    if bytes.max(inodes) < FULL_PERCENT
+        && usage
+            .seconds_until_full
+            .is_none_or(|time| time > FULL_SOON_SECONDS)
+    {
         return None;
     }
-    let severity = if bytes.max(inodes) >= CRITICAL_PERCENT { Severity::Critical } else { Severity::Warning };
+    let severity = if bytes.max(inodes) >= CRITICAL_PERCENT {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
     let measured = if bytes >= FULL_PERCENT || inodes < FULL_PERCENT {
         let until = usage
             .seconds_until_full
             .map(|time| format!(", full in {} at this rate", phrase::duration(time)))
             .unwrap_or_default();
-        let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.usable_bytes()));
-        format!("{} full ({used} of {all}{until})", phrase::percent(usage.used_bytes, usage.usable_bytes())?)
+        let (used, all) = (
+            phrase::bytes(usage.used_bytes),
+            phrase::bytes(usage.usable_bytes()),
+        );
+        format!(
+            "{} full ({used} of {all}{until})",
+            phrase::percent(usage.used_bytes, usage.usable_bytes())?
+        )
     } else {
         format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
     };
@@ -48,9 +71,19 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
             format!("is a directory on a disk of {node} that is {measured}"),
         )
         .variant(Variant::NodeDisk)
-        .why("the size of the PVC is not enforced there: when the disk is full, everything on it stops"),
-        _ => Finding::new(severity, Code::VolumeFull, &pvc.name, format!("is {measured}"))
-            .why(format!("a database stops when it cannot write (reported from {FULL_PERCENT}%)")),
+        .why(
+            "the size of the PVC is not enforced there: when the disk is full, everything on it \
+             stops",
+        ),
+        _ => Finding::new(
+            severity,
+            Code::VolumeFull,
+            &pvc.name,
+            format!("is {measured}"),
+        )
+        .why(format!(
+            "a database stops when it cannot write (reported from {FULL_PERCENT}%)"
+        )),
     })
 }
 

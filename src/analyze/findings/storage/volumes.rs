@@ -7,8 +7,8 @@ use crate::analyze::facts::reach::{self, NodeAccess, Reach};
 use crate::analyze::findings::workload::nodes;
 use crate::analyze::names;
 use crate::model::{
-    Change, Claim, Code, Command, Finding, Node, PodName, RETAINED_LABEL, Request, Resource, RetainedData, Severity,
-    Subject, Verb, Volume, parse_ordinal, retained_for,
+    Change, Claim, Code, Command, Finding, Node, PodName, RETAINED_LABEL, Request, Resource,
+    RetainedData, Severity, Subject, Verb, Volume, parse_ordinal, retained_for,
 };
 use crate::phrase;
 
@@ -21,16 +21,26 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
         report_released(context, pvc, findings);
-        let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost" && !pvc.volume.is_some_and(Volume::is_fenced))
+        let Some(claim) = pvc
+            .claim
+            .filter(|claim| claim.phase != "Lost" && !pvc.volume.is_some_and(Volume::is_fenced))
         else {
             continue;
         };
         match (pvc.volume, &claim.volume) {
             (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
             (None, Some(name)) => findings.push(
-                Finding::new(Severity::Critical, Code::VolumeMissing, Subject::Volume(name.clone()), "does not exist")
-                    .qualifier(pvc.name.as_str())
-                    .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
+                Finding::new(
+                    Severity::Critical,
+                    Code::VolumeMissing,
+                    Subject::Volume(name.clone()),
+                    "does not exist",
+                )
+                .qualifier(pvc.name.as_str())
+                .why(
+                    "the PVC is bound to it: its data is lost or unavailable, and no new pod can \
+                     mount it",
+                ),
             ),
             (None, None) => {}
         }
@@ -46,7 +56,9 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         .iter()
         .filter(|volume| volume.phase == "Released" && volume.reclaim_policy != "Delete")
     {
-        let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
+        let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else {
+            continue;
+        };
         let data = RetainedData::of(volume, context.index.all_volumes());
         let predicate = format!("is retained{}", size_clause(volume));
         let evidence = format!("it has {}", data.describe(&pod));
@@ -65,15 +77,21 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its PVC ends with the ordinal.
+/// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its
+/// PVC ends with the ordinal.
 pub(crate) fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
     let (_, ordinal) = volume.claim.as_ref()?.name.as_str().rsplit_once('-')?;
     let pod = context.workload.pod_name(parse_ordinal(ordinal)?);
-    (*volume.meta.labels.get(RETAINED_LABEL)? == retained_for(&context.workload.meta.namespace, &pod)).then_some(pod)
+    (*volume.meta.labels.get(RETAINED_LABEL)?
+        == retained_for(&context.workload.meta.namespace, &pod))
+    .then_some(pod)
 }
 
 fn size_clause(volume: &Volume) -> String {
-    volume.capacity_bytes.map(|size| format!(", {}", phrase::bytes(size))).unwrap_or_default()
+    volume
+        .capacity_bytes
+        .map(|size| format!(", {}", phrase::bytes(size)))
+        .unwrap_or_default()
 }
 
 fn check_volume(
@@ -85,31 +103,65 @@ fn check_volume(
 ) {
     if let Some(other) = other_claim(claim, volume) {
         findings.push(
-            volume_finding(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
-                .why("no new pod can mount it through this PVC"),
+            volume_finding(
+                Severity::Critical,
+                Code::VolumeOfAnotherClaim,
+                pvc,
+                volume,
+                format!("belongs to {other}"),
+            )
+            .why("no new pod can mount it through this PVC"),
         );
     } else if volume.phase == "Failed" {
         let message = (!volume.message.is_empty()).then(|| phrase::clause(&volume.message));
         findings.push(
-            volume_finding(Severity::Critical, Code::VolumeFailed, pvc, volume, "has failed")
-                .optional_evidence(message)
-                .next(Command::read(Verb::Describe, "pv {}", &[&volume.meta.name])),
+            volume_finding(
+                Severity::Critical,
+                Code::VolumeFailed,
+                pvc,
+                volume,
+                "has failed",
+            )
+            .optional_evidence(message)
+            .next(Command::read(Verb::Describe, "pv {}", &[&volume.meta.name])),
         );
     } else if volume.phase == "Released" {
         findings.push(
-            volume_finding(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released")
-                .why("its PVC counts as deleted: no new pod can mount the volume"),
+            volume_finding(
+                Severity::Critical,
+                Code::VolumeReleased,
+                pvc,
+                volume,
+                "is Released",
+            )
+            .why("its PVC counts as deleted: no new pod can mount the volume"),
         );
     }
     findings.extend(check_node_access(context, pvc, volume));
     findings.extend(check_run_taint(context, pvc, volume));
 }
 
-/// Reports a volume whose node a run blocks with a taint. That takes seconds, unless the run was interrupted.
-fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Finding> {
-    let finding = |predicate| volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate);
-    let (node, run) =
-        context.index.nodes.candidates(volume).find_map(|node| Some((&node.meta.name, reach::blocking_run(node)?)))?;
+/// Reports a volume whose node a run blocks with a taint. That takes seconds, unless the run was
+/// interrupted.
+fn check_run_taint(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    volume: &Volume,
+) -> Option<Finding> {
+    let finding = |predicate| {
+        volume_finding(
+            Severity::Warning,
+            Code::VolumeNodeTainted,
+            pvc,
+            volume,
+            predicate,
+        )
+    };
+    let (node, run) = context
+        .index
+        .nodes
+        .candidates(volume)
+        .find_map(|node| Some((&node.meta.name, reach::blocking_run(node)?)))?;
     Some(
         finding(format!("is pinned to {node}, which is blocked by {run}"))
             .why("a pod that stops there cannot start again until that run has ended")
@@ -131,12 +183,15 @@ fn volume_finding(
     Finding::new(severity, code, volume, predicate).qualifier(pvc.name.as_str())
 }
 
-/// The PVC that the PV belongs to, if it is another one. A reference without a uid is only a reservation, and a
-/// hand-written dump has no uids.
+/// The PVC that the PV belongs to, if it is another one. A reference without a uid is only a
+/// reservation, and a hand-written dump has no uids.
 fn other_claim(claim: &Claim, volume: &Volume) -> Option<String> {
     let reference = volume.claim.as_ref()?;
     if reference.name != claim.name() || reference.namespace != claim.meta.namespace {
-        return Some(format!("pvc/{} in namespace {}", reference.name, reference.namespace));
+        return Some(format!(
+            "pvc/{} in namespace {}",
+            reference.name, reference.namespace
+        ));
     }
     let known = !reference.uid.is_empty() && !claim.meta.uid.is_empty();
     (known && reference.uid != claim.meta.uid).then(|| "an earlier PVC of the same name".to_owned())
@@ -145,8 +200,14 @@ fn other_claim(claim: &Claim, volume: &Volume) -> Option<String> {
 /// Finds PVs of earlier PVCs of this name: they may have the ordinal's old data.
 fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Vec<Finding>) {
     let current = pvc.claim.and_then(|claim| claim.volume.as_ref());
-    for volume in context.index.volumes_of(context.namespace(), pvc.name.as_str()) {
-        if volume.phase != "Released" || current == Some(&volume.name()) || retained_member(context, volume).is_some() {
+    for volume in context
+        .index
+        .volumes_of(context.namespace(), pvc.name.as_str())
+    {
+        if volume.phase != "Released"
+            || current == Some(&volume.name())
+            || retained_member(context, volume).is_some()
+        {
             continue;
         }
         let size = size_clause(volume);
@@ -156,19 +217,33 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         // A member that starts empty resyncs from the others; a single member cannot.
         let (severity, why) = match (is_bound, context.workload.replicas) {
             (true, 2..) => (Severity::Note, "it is kept until it is deleted manually"),
-            (true, _) => (Severity::Warning, "there is no other member: missing data may be there"),
+            (true, _) => (
+                Severity::Warning,
+                "there is no other member: missing data may be there",
+            ),
             (false, _) => (Severity::Warning, "it may have the data of this ordinal"),
         };
-        findings
-            .push(volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate).evidence(evidence).why(why));
+        findings.push(
+            volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate)
+                .evidence(evidence)
+                .why(why),
+        );
     }
 }
 
-fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Finding> {
+fn check_node_access(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    volume: &Volume,
+) -> Option<Finding> {
     let (severity, code, what, nodes) = match context.index.node_access(volume) {
         NodeAccess::Available => return None,
         NodeAccess::Gone => {
-            let first = volume.node_terms.iter().flat_map(|term| term.labels.iter().chain(&term.fields)).next();
+            let first = volume
+                .node_terms
+                .iter()
+                .flat_map(|term| term.labels.iter().chain(&term.fields))
+                .next();
             let affinity = reach::describe_affinity(volume);
             let missing = if first.is_some_and(|requirement| reach::is_node_key(&requirement.key)) {
                 "which does not exist"
@@ -176,16 +251,31 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
                 "and there is no such node"
             };
             let predicate = format!("is pinned to {affinity}, {missing}");
-            let gone = volume_finding(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
-                .why("its pod cannot run on any node; the data is on that machine or disk");
+            let gone = volume_finding(
+                Severity::Critical,
+                Code::VolumeNodeGone,
+                pvc,
+                volume,
+                predicate,
+            )
+            .why("its pod cannot run on any node; the data is on that machine or disk");
             return check_host_label(context, pvc, volume).or(Some(gone));
         }
-        NodeAccess::NotReady(nodes) => {
-            (Severity::Critical, Code::VolumeNodeNotReady, nodes::down_since(context, &nodes), nodes)
-        }
-        NodeAccess::Cordoned(nodes) => (Severity::Warning, Code::VolumeNodeCordoned, "is cordoned".to_owned(), nodes),
+        NodeAccess::NotReady(nodes) => (
+            Severity::Critical,
+            Code::VolumeNodeNotReady,
+            nodes::down_since(context, &nodes),
+            nodes,
+        ),
+        NodeAccess::Cordoned(nodes) => (
+            Severity::Warning,
+            Code::VolumeNodeCordoned,
+            "is cordoned".to_owned(),
+            nodes,
+        ),
     };
-    let is_specific = |key: &&str| code == Code::VolumeNodeCordoned && !key.starts_with("node.kubernetes.io/");
+    let is_specific =
+        |key: &&str| code == Code::VolumeNodeCordoned && !key.starts_with("node.kubernetes.io/");
     let taints: Vec<&str> = nodes
         .iter()
         .take(1)
@@ -194,9 +284,16 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
         .filter(is_specific)
         .collect();
     let taints = (!taints.is_empty()).then(|| format!("taint {}", phrase::few(&taints)));
-    let predicate = format!("is pinned to {}, which {}", node_names(&nodes), phrase::agree(nodes.len(), &what));
+    let predicate = format!(
+        "is pinned to {}, which {}",
+        node_names(&nodes),
+        phrase::agree(nodes.len(), &what)
+    );
     let finding = volume_finding(severity, code, pvc, volume, predicate).optional_evidence(taints);
-    let first = nodes.first().map(|node| node.meta.name.as_str()).unwrap_or_default();
+    let first = nodes
+        .first()
+        .map(|node| node.meta.name.as_str())
+        .unwrap_or_default();
     Some(if code == Code::VolumeNodeCordoned {
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
@@ -204,9 +301,14 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
                 "find out why; if the node is being removed or is faulty, use `drain --for-good`",
                 Command::read(Verb::Describe, "node {}", &[&first]),
             )
-            .option("if the work on the node is done, uncordon it", context.change(Change::Uncordon(first.into())))
+            .option(
+                "if the work on the node is done, uncordon it",
+                context.change(Change::Uncordon(first.into())),
+            )
     } else {
-        finding.why("its pod cannot run on another node").next(Command::read(Verb::Describe, "node {}", &[&first]))
+        finding
+            .why("its pod cannot run on another node")
+            .next(Command::read(Verb::Describe, "node {}", &[&first]))
     })
 }
 
@@ -215,33 +317,76 @@ fn node_names(nodes: &[&Node]) -> String {
     names::list(&names)
 }
 
-/// A volume that selects an existing node by its name in the host name label, which has another value there.
-fn check_host_label(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Finding> {
-    volume.node_terms.iter().flat_map(|term| &term.labels).find(|label| label.key == HOSTNAME_LABEL)?;
+/// A volume that selects an existing node by its name in the host name label, which has another
+/// value there.
+fn check_host_label(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    volume: &Volume,
+) -> Option<Finding> {
+    volume
+        .node_terms
+        .iter()
+        .flat_map(|term| &term.labels)
+        .find(|label| label.key == HOSTNAME_LABEL)?;
     let name = pvc.reach.node()?;
-    let label = context.index.node(name)?.meta.labels.get(HOSTNAME_LABEL).map_or("no such label", String::as_str);
+    let label = context
+        .index
+        .node(name)?
+        .meta
+        .labels
+        .get(HOSTNAME_LABEL)
+        .map_or("no such label", String::as_str);
     let predicate = "has a volume that matches no node";
     let evidence = format!("it requires {HOSTNAME_LABEL}={name}, but node/{name} has {label}");
     (label != name).then(|| {
-        Finding::new(Severity::Critical, Code::VolumeLabelDiffers, &pvc.name, predicate).evidence(evidence)
-            .why("the node and the data exist, but the scheduler compares the label")
-            .option("set the PV to Retain, and create it again with the value of the label; its node affinity cannot be changed", Command::read(Verb::Get, "pv {} -o yaml", &[&volume.meta.name]))
-            .option("or, if no other volume selects the present value, change the label (kubelet: --hostname-override)", None)
+        Finding::new(
+            Severity::Critical,
+            Code::VolumeLabelDiffers,
+            &pvc.name,
+            predicate,
+        )
+        .evidence(evidence)
+        .why("the node and the data exist, but the scheduler compares the label")
+        .option(
+            "set the PV to Retain, and create it again with the value of the label; its node \
+             affinity cannot be changed",
+            Command::read(Verb::Get, "pv {} -o yaml", &[&volume.meta.name]),
+        )
+        .option(
+            "or, if no other volume selects the present value, change the label (kubelet: \
+             --hostname-override)",
+            None,
+        )
     })
 }
 
 /// Reports that all volumes are in one zone although others have nodes.
 pub(crate) fn find_single_zone(database: &DatabaseContext<'_>, findings: &mut Vec<Finding>) {
-    let (context, Some((zone, ordinals))) = (database.first(), only_zone(database)) else { return };
-    let others = context.index.usable_zones().iter().filter(|other| **other != zone);
+    let (context, Some((zone, ordinals))) = (database.first(), only_zone(database)) else {
+        return;
+    };
+    let others = context
+        .index
+        .usable_zones()
+        .iter()
+        .filter(|other| **other != zone);
     let others: Vec<String> = others.map(|zone| (*zone).to_owned()).collect();
     if ordinals < 2 || others.is_empty() {
         return;
     }
-    let predicate = format!("has all volumes in zone {zone}, although {}", describe_other_zones(&others));
+    let predicate = format!(
+        "has all volumes in zone {zone}, although {}",
+        describe_other_zones(&others)
+    );
     findings.push(
-        Finding::new(Severity::Warning, Code::VolumesInOneZone, context.workload.database_subject(), predicate)
-            .why("if that zone fails, every copy of the data is unavailable"),
+        Finding::new(
+            Severity::Warning,
+            Code::VolumesInOneZone,
+            context.workload.database_subject(),
+            predicate,
+        )
+        .why("if that zone fails, every copy of the data is unavailable"),
     );
 }
 
@@ -253,14 +398,23 @@ fn describe_other_zones(zones: &[String]) -> String {
     }
 }
 
-/// The zone that all volumes of the ordinals in range are pinned to, if it is one, and the number of these ordinals.
+/// The zone that all volumes of the ordinals in range are pinned to, if it is one, and the number
+/// of these ordinals.
 pub(crate) fn only_zone<'a>(database: &DatabaseContext<'a>) -> Option<(&'a str, usize)> {
-    let ordinals = || database.ordinals().filter(|ordinal| ordinal.wanted && !ordinal.claims.is_empty());
+    let ordinals = || {
+        database
+            .ordinals()
+            .filter(|ordinal| ordinal.wanted && !ordinal.claims.is_empty())
+    };
     let zone_of = |pvc: &ClaimContext<'a>| match pvc.reach {
         Reach::Node(name) => database.first().index.node(name)?.zone(),
         Reach::Zone(zone) => Some(zone),
         Reach::SomeNodes | Reach::Anywhere | Reach::Unknown => None,
     };
-    let zone = ordinals().flat_map(|ordinal| &ordinal.claims).map(zone_of).all_equal_value().ok()??;
+    let zone = ordinals()
+        .flat_map(|ordinal| &ordinal.claims)
+        .map(zone_of)
+        .all_equal_value()
+        .ok()??;
     Some((zone, ordinals().count()))
 }

@@ -7,13 +7,21 @@ use crate::phrase;
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
-    let none_exists = context.ordinals.iter().all(|ordinal| ordinal.pod.or(ordinal.foreign).is_none());
+    let none_exists = context
+        .ordinals
+        .iter()
+        .all(|ordinal| ordinal.pod.or(ordinal.foreign).is_none());
     let mut waits_for: Option<&OrdinalContext<'_>> = None;
     for ordinal in context.desired_ordinals() {
         if let Some(foreign) = ordinal.foreign {
             findings.push(not_owned_finding(context, ordinal, foreign));
         } else if ordinal.state == PodState::Missing && context.workload.meta.deleting.is_none() {
-            findings.push(missing_pod_finding(context, ordinal, waits_for, none_exists));
+            findings.push(missing_pod_finding(
+                context,
+                ordinal,
+                waits_for,
+                none_exists,
+            ));
         }
         if waits_for.is_none() && !ordinal.is_ready() {
             waits_for = Some(ordinal);
@@ -21,24 +29,61 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> Finding {
+fn not_owned_finding(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    foreign: &Pod,
+) -> Finding {
     let name = ordinal.name.as_str();
-    let finding = |severity, predicate: &str| Finding::new(severity, Code::PodNotOwned, &ordinal.name, predicate);
-    let is_missing = |(key, value): &(&String, &String)| foreign.meta.labels.get(*key) != Some(*value);
-    let missing: Vec<_> = context.workload.selector.labels.iter().filter(is_missing).collect();
+    let finding = |severity, predicate: &str| {
+        Finding::new(severity, Code::PodNotOwned, &ordinal.name, predicate)
+    };
+    let is_missing =
+        |(key, value): &(&String, &String)| foreign.meta.labels.get(*key) != Some(*value);
+    let missing: Vec<_> = context
+        .workload
+        .selector
+        .labels
+        .iter()
+        .filter(is_missing)
+        .collect();
     match foreign.meta.controller() {
-        None if context.workload.meta.deleting.is_some() => finding(Severity::Warning, "is orphaned")
-            .evidence("its StatefulSet is being deleted")
-            .why("it keeps running; a new StatefulSet with the same name and selector adopts it"),
+        None if context.workload.meta.deleting.is_some() => {
+            finding(Severity::Warning, "is orphaned")
+                .evidence("its StatefulSet is being deleted")
+                .why(
+                    "it keeps running; a new StatefulSet with the same name and selector adopts it",
+                )
+        }
         None if !missing.is_empty() && foreign.revision().is_some() => {
-            let labels: Vec<String> =
-                missing.iter().map(|(key, value)| phrase::command("{}={}", &[key, value])).collect();
-            let missing = missing.into_iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-            let label = context.change(Change::LabelPod { pod: ordinal.name.clone(), labels: missing });
-            let restore = Remedy::new("restore the label, and the StatefulSet adopts the pod", label);
-            finding(Severity::Critical, &format!("lacks the label {} of its StatefulSet", phrase::list(&labels)))
-                .why("do not delete it: it may be the running database; the StatefulSet neither counts nor replaces it")
-                .remedy(restore.remark("Services that select the present value lose it"))
+            let labels: Vec<String> = missing
+                .iter()
+                .map(|(key, value)| phrase::command("{}={}", &[key, value]))
+                .collect();
+            let missing = missing
+                .into_iter()
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect();
+            let label = context.change(Change::LabelPod {
+                pod: ordinal.name.clone(),
+                labels: missing,
+            });
+            let restore = Remedy::new(
+                "restore the label, and the StatefulSet adopts the pod",
+                label,
+            );
+            finding(
+                Severity::Critical,
+                &format!(
+                    "lacks the label {} of its StatefulSet",
+                    phrase::list(&labels)
+                ),
+            )
+            .why(
+                "do not delete it: it may be the running database; the StatefulSet neither counts \
+                 nor replaces it",
+            )
+            .remedy(restore.remark("Services that select the present value lose it"))
         }
         Some(owner)
             if owner.name == context.workload.meta.name
@@ -49,18 +94,26 @@ fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, for
                     .and_then(|node| context.index.node(node.as_str()))
                     .is_some_and(|node| !node.is_ready()) =>
         {
-            finding(Severity::Critical, "belongs to a deleted StatefulSet, and is terminating on a node that is down")
-                .why("the StatefulSet cannot create its own pod while a pod of this name exists")
-                .option(
-                    "only if that machine is off, remove the pod",
-                    context.change(Change::ForceDeletePod(ordinal.name.clone())),
-                )
+            finding(
+                Severity::Critical,
+                "belongs to a deleted StatefulSet, and is terminating on a node that is down",
+            )
+            .why("the StatefulSet cannot create its own pod while a pod of this name exists")
+            .option(
+                "only if that machine is off, remove the pod",
+                context.change(Change::ForceDeletePod(ordinal.name.clone())),
+            )
         }
         owner => {
-            let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
-            finding(Severity::Critical, &format!("is not controlled by this StatefulSet{owner_note}"))
-                .why("the StatefulSet cannot create its own pod while a pod of this name exists")
-                .next(context.read(Verb::Get, "pod {} -o yaml", &[&name]))
+            let owner_note = owner.map_or_else(String::new, |owner| {
+                format!(" but by {} {}", owner.kind, owner.name)
+            });
+            finding(
+                Severity::Critical,
+                &format!("is not controlled by this StatefulSet{owner_note}"),
+            )
+            .why("the StatefulSet cannot create its own pod while a pod of this name exists")
+            .next(context.read(Verb::Get, "pod {} -o yaml", &[&name]))
         }
     }
 }
@@ -71,20 +124,39 @@ fn missing_pod_finding(
     lower: Option<&OrdinalContext<'_>>,
     none_exists: bool,
 ) -> Finding {
-    let severity = if none_exists { Severity::Critical } else { Severity::Warning };
-    let terminating = ordinal.claims.iter().find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
+    let severity = if none_exists {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    let terminating = ordinal
+        .claims
+        .iter()
+        .find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
     let ordered = context.workload.pod_management == PodManagement::OrderedReady;
-    let behind =
-        context.workload.status.observed_generation.is_some_and(|observed| observed < context.workload.generation);
+    let behind = context
+        .workload
+        .status
+        .observed_generation
+        .is_some_and(|observed| observed < context.workload.generation);
     let reason = if let Some(event) = failed_create_event(context, ordinal) {
-        let (_, error) = event.message.split_once("error: ").unwrap_or(("", &event.message));
+        let (_, error) = event
+            .message
+            .split_once("error: ")
+            .unwrap_or(("", &event.message));
         Some(phrase::clause(error))
     } else if let Some(blocking_pvc) = terminating {
-        Some(format!("it is created after pvc/{}, which is terminating, is deleted", blocking_pvc.name))
+        Some(format!(
+            "it is created after pvc/{}, which is terminating, is deleted",
+            blocking_pvc.name
+        ))
     } else if let Some(lower) = lower.filter(|lower| ordered && lower.foreign.is_some()) {
         Some(format!("OrderedReady waits for {}", lower.name))
     } else if let Some(lower) = lower.filter(|_| ordered) {
-        Some(format!("OrderedReady waits for {}, which is not ready", lower.name))
+        Some(format!(
+            "OrderedReady waits for {}, which is not ready",
+            lower.name
+        ))
     } else if behind {
         Some("the controller has not observed the latest change of the StatefulSet".to_owned())
     } else {
@@ -92,18 +164,33 @@ fn missing_pod_finding(
     };
     Finding::new(severity, Code::PodMissing, &ordinal.name, "does not exist")
         .optional_evidence(reason)
-        .why(if none_exists { "no pod of the StatefulSet is running" } else { "" })
-        .next(context.read(Verb::Describe, "statefulset {}", &[&context.workload.meta.name]))
+        .why(if none_exists {
+            "no pod of the StatefulSet is running"
+        } else {
+            ""
+        })
+        .next(context.read(
+            Verb::Describe,
+            "statefulset {}",
+            &[&context.workload.meta.name],
+        ))
 }
 
 /// The newest event that reports a failure to create this pod or one of its PVCs.
-pub(crate) fn failed_create_event<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Event> {
+pub(crate) fn failed_create_event<'a>(
+    context: &SetContext<'a>,
+    ordinal: &OrdinalContext<'a>,
+) -> Option<&'a Event> {
     let about = |event: &&Event| {
         event.reason == "FailedCreate"
-            && event
-                .message
-                .split([' ', '"', ','])
-                .any(|word| word == ordinal.name.as_str() || ordinal.claims.iter().any(|pvc| word == pvc.name.as_str()))
+            && event.message.split([' ', '"', ',']).any(|word| {
+                word == ordinal.name.as_str()
+                    || ordinal.claims.iter().any(|pvc| word == pvc.name.as_str())
+            })
     };
-    context.index.events("StatefulSet", &context.workload.meta).filter(about).max_by_key(|event| event.last_seen)
+    context
+        .index
+        .events("StatefulSet", &context.workload.meta)
+        .filter(about)
+        .max_by_key(|event| event.last_seen)
 }

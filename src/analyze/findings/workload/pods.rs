@@ -9,8 +9,8 @@ use crate::analyze::findings::log::Log;
 use crate::model::{Code, ContainerState, Finding, Phase, Pod, Resource, Severity, Variant, Verb};
 use crate::phrase;
 
-/// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its containers and
-/// unmounts its volumes.
+/// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its
+/// containers and unmounts its volumes.
 const STUCK_SECONDS: i64 = 30;
 
 /// A shutdown that takes longer is reported. Some grace periods last for days.
@@ -23,19 +23,22 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     for ordinal in &context.ordinals {
         let Some(pod) = ordinal.pod else { continue };
         findings.extend(match &ordinal.state {
-            PodState::Terminating => {
-                check_stuck_terminating(context, ordinal, pod).or_else(|| check_slow_stop(context, pod))
-            }
+            PodState::Terminating => check_stuck_terminating(context, ordinal, pod)
+                .or_else(|| check_slow_stop(context, pod)),
             PodState::Ready => check_restart_loop(context, engine, ordinal, pod),
-            PodState::Pending(why) => {
-                check_restart_loop(context, engine, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
-            }
+            PodState::Pending(why) => check_restart_loop(context, engine, ordinal, pod)
+                .or_else(|| check_pending(context, ordinal, pod, why)),
             PodState::NotReady(why) => check_restart_loop(context, engine, ordinal, pod)
                 .or_else(|| check_not_ready(context, ordinal, pod, why)),
             PodState::Failed(why) => Some(
-                Finding::new(Severity::Warning, Code::PodNotReady, &ordinal.name, "has terminated")
-                    .evidence(why)
-                    .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+                Finding::new(
+                    Severity::Warning,
+                    Code::PodNotReady,
+                    &ordinal.name,
+                    "has terminated",
+                )
+                .evidence(why)
+                .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
             ),
             PodState::Missing | PodState::Unknown(_) => None,
         });
@@ -44,7 +47,10 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
     context.index.has_read(Resource::Time)
-        && context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
+        && context
+            .index
+            .seconds_since(pod.meta.created)
+            .is_some_and(|age| age < STARTUP_GRACE_SECONDS)
 }
 
 fn check_pending<'a>(
@@ -53,8 +59,13 @@ fn check_pending<'a>(
     pod: &'a Pod,
     why: &str,
 ) -> Option<Finding> {
-    let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
-    if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
+    let unschedulable = pod
+        .condition("PodScheduled")
+        .is_some_and(|condition| condition.reason == "Unschedulable");
+    if is_young(context, pod)
+        && !unschedulable
+        && state::broken_reason(pod, context.index.now()).is_none()
+    {
         return None;
     }
     if let Some(finding) = scheduling::explain(context, ordinal, why) {
@@ -63,7 +74,10 @@ fn check_pending<'a>(
     // The PVC has a finding of its own with the reason.
     let unbound = ordinal.claims.iter().find(|pvc| {
         let absent = pvc.claim.is_none() && context.index.has_read(Resource::Claims);
-        absent || pvc.claim.is_some_and(|claim| claim.phase != "Bound" || claim.meta.deleting.is_some())
+        absent
+            || pvc
+                .claim
+                .is_some_and(|claim| claim.phase != "Bound" || claim.meta.deleting.is_some())
     });
     let waits = |claim: &crate::model::Claim| {
         let mut events = context.index.events("PersistentVolumeClaim", &claim.meta);
@@ -72,7 +86,11 @@ fn check_pending<'a>(
     let reason = match unbound {
         Some(unbound_pvc) if !unbound_pvc.claim.is_some_and(waits) => {
             let phase = unbound_pvc.claim.map_or("missing".to_owned(), |claim| {
-                if claim.meta.deleting.is_some() { "terminating".to_owned() } else { claim.phase.to_lowercase() }
+                if claim.meta.deleting.is_some() {
+                    "terminating".to_owned()
+                } else {
+                    claim.phase.to_lowercase()
+                }
             });
             format!("pvc/{} is {phase}", unbound_pvc.name)
         }
@@ -80,18 +98,31 @@ fn check_pending<'a>(
         None if ordinal.is_being_created() => {
             evidence::start_failure(context.index, pod).unwrap_or_else(|| why.to_owned())
         }
-        Some(_) | None => evidence::pull_failure(context.index, pod).unwrap_or_else(|| why.to_owned()),
+        Some(_) | None => {
+            evidence::pull_failure(context.index, pod).unwrap_or_else(|| why.to_owned())
+        }
     };
     Some(
-        Finding::new(Severity::Warning, Code::PodPending, &ordinal.name, pending_since(context, pod))
-            .evidence(reason)
-            .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+        Finding::new(
+            Severity::Warning,
+            Code::PodPending,
+            &ordinal.name,
+            pending_since(context, pod),
+        )
+        .evidence(reason)
+        .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
     )
 }
 
 fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
-    let age = context.index.seconds_since(pod.meta.created).filter(|_| context.index.has_read(Resource::Time));
-    age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
+    let age = context
+        .index
+        .seconds_since(pod.meta.created)
+        .filter(|_| context.index.has_read(Resource::Time));
+    age.map_or_else(
+        || "is pending".to_owned(),
+        |seconds| format!("has been pending for {}", phrase::duration(seconds)),
+    )
 }
 
 fn check_not_ready<'a>(
@@ -103,28 +134,46 @@ fn check_not_ready<'a>(
     if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
     }
-    let since = pod.condition("Ready").and_then(|ready| context.index.seconds_since(ready.since));
-    let is_not_ready = since.filter(|_| context.index.has_read(Resource::Time)).map_or_else(
-        || "is not ready".to_owned(),
-        |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
-    );
+    let since = pod
+        .condition("Ready")
+        .and_then(|ready| context.index.seconds_since(ready.since));
+    let is_not_ready = since
+        .filter(|_| context.index.has_read(Resource::Time))
+        .map_or_else(
+            || "is not ready".to_owned(),
+            |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
+        );
     if ordinal.fails_readiness_probe() && pod.awaits_promotion() {
-        let finding = Finding::new(Severity::Note, Code::PodNotReady, &ordinal.name, is_not_ready);
+        let finding = Finding::new(
+            Severity::Note,
+            Code::PodNotReady,
+            &ordinal.name,
+            is_not_ready,
+        );
         return Some(finding.evidence("its readiness probe passes only on the primary"));
     }
-    let is_node_down = ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod);
+    let is_node_down =
+        ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod);
     let why = if is_node_down {
         NODE_REPORTED_DOWN.to_owned()
     } else {
         let failure = evidence::probe_failure(context.index, pod, &["Readiness", "Startup"]);
-        failure.filter(|_| ordinal.fails_readiness_probe()).unwrap_or_else(|| why.to_owned())
+        failure
+            .filter(|_| ordinal.fails_readiness_probe())
+            .unwrap_or_else(|| why.to_owned())
     };
-    let finding = Finding::new(Severity::Warning, Code::PodNotReady, &ordinal.name, is_not_ready).evidence(why);
-    Some(finding.variant(is_node_down.then_some(Variant::NodeReportedDown)).next(context.read(
-        Verb::Describe,
-        "pod {}",
-        &[&ordinal.name],
-    )))
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::PodNotReady,
+        &ordinal.name,
+        is_not_ready,
+    )
+    .evidence(why);
+    Some(
+        finding
+            .variant(is_node_down.then_some(Variant::NodeReportedDown))
+            .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+    )
 }
 
 fn check_restart_loop<'a>(
@@ -135,28 +184,57 @@ fn check_restart_loop<'a>(
 ) -> Option<Finding> {
     let container = state::crash_looping_container(pod, context.index.now())?;
     let end = state::last_end(container);
-    // Each switchover adds a clean shutdown to the count. So does a liveness probe, but that leaves an event.
+    // Each switchover adds a clean shutdown to the count. So does a liveness probe, but that leaves
+    // an event.
     let is_clean = end.is_some_and(|end| end.exit_code == 0)
         && context.index.has_read(Resource::Events)
         && evidence::probe_failure(context.index, pod, &["Liveness"]).is_none();
     if is_clean && ordinal.is_ready() {
         return None;
     }
-    let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
+    let ending = end
+        .map(|end| format!(", last {}", state::describe_exit(end)))
+        .unwrap_or_default();
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
-    let ago = ended.map(|seconds| format!(", {} ago", phrase::duration(seconds))).unwrap_or_default();
-    let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
-    let error = crash_reason(context, engine, pod, container).map(|error| format!("; {error}")).unwrap_or_default();
+    let ago = ended
+        .map(|seconds| format!(", {} ago", phrase::duration(seconds)))
+        .unwrap_or_default();
+    let times = if container.restarts == 1 {
+        "once".to_owned()
+    } else {
+        format!("{} times", container.restarts)
+    };
+    let error = crash_reason(context, engine, pod, container)
+        .map(|error| format!("; {error}"))
+        .unwrap_or_default();
     let predicate = "is restarting repeatedly";
-    let evidence = format!("container {} restarted {times}{ending}{ago}{error}", container.name);
-    let previous = if matches!(container.now, Phase::Ended(_)) { "" } else { " --previous" };
-    let logs = context.read(Verb::Logs, &format!("{{}} -c {{}}{previous}"), &[&ordinal.name, &container.name]);
-    let variant = evidence::killing_probe(context.index, pod, container).map(|_| Variant::KilledByProbe);
-    let finding = Finding::new(Severity::Warning, Code::PodRestarting, &ordinal.name, predicate);
+    let evidence = format!(
+        "container {} restarted {times}{ending}{ago}{error}",
+        container.name
+    );
+    let previous = if matches!(container.now, Phase::Ended(_)) {
+        ""
+    } else {
+        " --previous"
+    };
+    let logs = context.read(
+        Verb::Logs,
+        &format!("{{}} -c {{}}{previous}"),
+        &[&ordinal.name, &container.name],
+    );
+    let variant =
+        evidence::killing_probe(context.index, pod, container).map(|_| Variant::KilledByProbe);
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::PodRestarting,
+        &ordinal.name,
+        predicate,
+    );
     Some(finding.variant(variant).evidence(evidence).next(logs))
 }
 
-/// The event or the log line that explains the last termination. The log of a container that was killed does not.
+/// The event or the log line that explains the last termination. The log of a container that was
+/// killed does not.
 fn crash_reason<'a>(
     context: &SetContext<'a>,
     engine: &str,
@@ -166,8 +244,12 @@ fn crash_reason<'a>(
     if !evidence::has_exited(context.index, pod, container) {
         return evidence::killing_probe(context.index, pod, container);
     }
-    let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty());
-    let reason = Log::parse(log.unwrap_or(&state::last_end(container)?.message)).reason_of_exit(engine)?;
+    let log = context
+        .index
+        .log(pod, &container.name)
+        .filter(|log| !log.is_empty());
+    let reason =
+        Log::parse(log.unwrap_or(&state::last_end(container)?.message)).reason_of_exit(engine)?;
     Some(format!("log: {}", reason.excerpt()))
 }
 
@@ -176,10 +258,22 @@ fn check_stuck_terminating<'a>(
     ordinal: &OrdinalContext<'_>,
     pod: &'a Pod,
 ) -> Option<Finding> {
-    let overdue = context.index.seconds_since(pod.meta.deleting).filter(|overdue| *overdue > STUCK_SECONDS)?;
-    let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
-    let stuck_finding =
-        |severity, end: &str| Finding::new(severity, Code::PodStuckTerminating, &ordinal.name, format!("{begin}{end}"));
+    let overdue = context
+        .index
+        .seconds_since(pod.meta.deleting)
+        .filter(|overdue| *overdue > STUCK_SECONDS)?;
+    let begin = format!(
+        "has been stuck terminating for {}",
+        phrase::duration(overdue)
+    );
+    let stuck_finding = |severity, end: &str| {
+        Finding::new(
+            severity,
+            Code::PodStuckTerminating,
+            &ordinal.name,
+            format!("{begin}{end}"),
+        )
+    };
     let describe = context.read(Verb::Describe, "pod {}", &[&ordinal.name]);
     let Some(node) = &pod.node else {
         return Some(stuck_finding(Severity::Warning, &finalizer_note(pod)).next(describe));
@@ -188,16 +282,22 @@ fn check_stuck_terminating<'a>(
     Some(match ordinal.node {
         None if context.index.has_read(Resource::Nodes) => stuck_finding(Severity::Critical, "")
             .evidence(format!("node/{node} does not exist{}", finalizer_note(pod)))
-            .why(format!("{replaced} until this pod is removed; Kubernetes does that within minutes"))
+            .why(format!(
+                "{replaced} until this pod is removed; Kubernetes does that within minutes"
+            ))
             .next(describe),
         None if evidence::is_node_reported_down(context.index, pod) => {
-            stuck_finding(Severity::Critical, "").evidence(NODE_REPORTED_DOWN).variant(Variant::NodeReportedDown)
+            stuck_finding(Severity::Critical, "")
+                .evidence(NODE_REPORTED_DOWN)
+                .variant(Variant::NodeReportedDown)
         }
         Some(host) if !host.is_ready() => {
             let down = nodes::down_since(context, &[host]);
             stuck_finding(Severity::Critical, "")
                 .evidence(format!("node/{node} {down}{}", finalizer_note(pod)))
-                .why(format!("{replaced} until {node} is Ready again or marked out of service"))
+                .why(format!(
+                    "{replaced} until {node} is Ready again or marked out of service"
+                ))
         }
         Some(_) if pod.meta.finalizers.is_empty() => {
             stuck_finding(Severity::Warning, &format!("; node/{node} is Ready"))
@@ -216,7 +316,8 @@ fn check_stuck_terminating<'a>(
 
 fn check_slow_stop(context: &SetContext<'_>, pod: &Pod) -> Option<Finding> {
     let left = -context.index.seconds_since(pod.meta.deleting)?;
-    let waited = Some(pod.deletion_grace_seconds?.saturating_sub(left)).filter(|waited| *waited > SLOW_STOP_SECONDS)?;
+    let waited = Some(pod.deletion_grace_seconds?.saturating_sub(left))
+        .filter(|waited| *waited > SLOW_STOP_SECONDS)?;
     let predicate = format!("has been terminating for {}", phrase::duration(waited));
     Some(
         Finding::new(Severity::Warning, Code::PodStuckTerminating, pod, predicate)
@@ -225,8 +326,13 @@ fn check_slow_stop(context: &SetContext<'_>, pod: &Pod) -> Option<Finding> {
                 phrase::duration(left)
             ))
             .option(
-                "do not force it: a hook waits until the member is safe to stop, so mend what the column SAFE names",
-                context.read(Verb::Status, "{} -o wide", &[&context.workload.database_name()]),
+                "do not force it: a hook waits until the member is safe to stop, so mend what the \
+                 column SAFE names",
+                context.read(
+                    Verb::Status,
+                    "{} -o wide",
+                    &[&context.workload.database_name()],
+                ),
             ),
     )
 }

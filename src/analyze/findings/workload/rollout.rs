@@ -5,7 +5,8 @@ use crate::analyze::facts::revisions::{find_blocking_pod, is_outdated, is_update
 use crate::analyze::facts::{Rollout, owners};
 use crate::analyze::names;
 use crate::model::{
-    Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy, Verb,
+    Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy,
+    Verb,
 };
 use crate::{engines, phrase};
 
@@ -23,9 +24,15 @@ pub(crate) fn find(
     if !context.index.has_read(Resource::Pods) {
         return;
     }
-    let has_operator = owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
+    let has_operator =
+        owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
     let engine = engines::by_name(engine).filter(|engine| engine.is_verified && !has_operator);
-    let command = engine.map(|_| context.plugin(Request::Rollout { set: context.workload.name(), revision: None }));
+    let command = engine.map(|_| {
+        context.plugin(Request::Rollout {
+            set: context.workload.name(),
+            revision: None,
+        })
+    });
     let outdated: Vec<String> = context
         .desired_ordinals()
         .filter(|ordinal| is_outdated(context, ordinal))
@@ -34,8 +41,18 @@ pub(crate) fn find(
     if matches!(rollout, Rollout::Stuck { .. }) {
         findings.extend(stuck_finding(context, command.as_ref()));
     }
-    findings.extend(check_on_delete(context, rollout, &outdated, command.as_ref()));
-    findings.extend(check_partition(context, rollout, &outdated, command.as_ref()));
+    findings.extend(check_on_delete(
+        context,
+        rollout,
+        &outdated,
+        command.as_ref(),
+    ));
+    findings.extend(check_partition(
+        context,
+        rollout,
+        &outdated,
+        command.as_ref(),
+    ));
     if *rollout == Rollout::Complete && engine.is_some_and(|engine| engine.promoter.is_some()) {
         findings.extend(check_order(context, topology));
     }
@@ -44,13 +61,19 @@ pub(crate) fn find(
 /// The controller replaces the highest ordinal first, whatever its role is.
 fn check_order(context: &SetContext<'_>, topology: &Topology) -> Option<Finding> {
     let set = context.workload;
-    let last = set.ordinals().next_back().filter(|last| set.replicas > 1 && !set.is_held_by_partition(*last))?;
+    let last = set
+        .ordinals()
+        .next_back()
+        .filter(|last| set.replicas > 1 && !set.is_held_by_partition(*last))?;
     let pod = set.pod_name(last);
-    let is_first = set.update != UpdateStrategy::OnDelete && topology.primaries().map(|one| &one.pod).eq([&pod]);
+    let is_first = set.update != UpdateStrategy::OnDelete
+        && topology.primaries().map(|one| &one.pod).eq([&pod]);
     let predicate = "is the primary, and the next rollout restarts it first, without a switchover";
     is_first.then(|| {
-        Finding::new(Severity::Note, Code::RolloutOrder, &pod, predicate)
-            .option("before you change the template", context.plugin(Request::HoldRollout(set.name())))
+        Finding::new(Severity::Note, Code::RolloutOrder, &pod, predicate).option(
+            "before you change the template",
+            context.plugin(Request::HoldRollout(set.name())),
+        )
     })
 }
 
@@ -61,8 +84,9 @@ fn check_on_delete(
     outdated: &[String],
     command: Option<&Command>,
 ) -> Option<Finding> {
-    let finding =
-        |severity, predicate: &str| Finding::new(severity, Code::OnDeletePending, context.workload, predicate);
+    let finding = |severity, predicate: &str| {
+        Finding::new(severity, Code::OnDeletePending, context.workload, predicate)
+    };
     let Rollout::WaitsForDeletion { updated } = rollout else {
         let predicate = "has OnDelete, set by `rollout`";
         let evidence = "template changes reach no pod";
@@ -72,7 +96,11 @@ fn check_on_delete(
         return context.workload.is_rollout_held().then_some(held);
     };
     let is_begun = *updated > 0 || context.workload.is_rollout_held();
-    let severity = if is_begun && command.is_some() { Severity::Warning } else { Severity::Note };
+    let severity = if is_begun && command.is_some() {
+        Severity::Warning
+    } else {
+        Severity::Note
+    };
     let predicate = format!("waits for {} to be deleted", names::list(outdated));
     let evidence = format!("{} an old revision", pronoun_has(outdated));
     let finding = finding(severity, &predicate)
@@ -85,67 +113,104 @@ fn check_on_delete(
 }
 
 fn pronoun_has(names: &[String]) -> &'static str {
-    if names.len() == 1 { "it has" } else { "they have" }
+    if names.len() == 1 {
+        "it has"
+    } else {
+        "they have"
+    }
 }
 
 fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<Finding> {
     let (ordinal, reason) = find_blocking_pod(context)?;
-    let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
+    let reason = if reason.is_empty() {
+        "it is not ready".to_owned()
+    } else {
+        reason
+    };
     let pod = &ordinal.name;
     let delete = |condition: &str| {
-        Remedy::new(format!("{condition}, delete {pod}"), context.change(Change::DeletePod(pod.clone())))
-            .remark("its PVCs are kept")
+        Remedy::new(
+            format!("{condition}, delete {pod}"),
+            context.change(Change::DeletePod(pod.clone())),
+        )
+        .remark("its PVCs are kept")
     };
-    let (set, previous) = (&context.workload.meta.name, &context.workload.status.current_revision);
-    let finding = |predicate: &str| Finding::new(Severity::Warning, Code::RolloutStuck, pod, predicate);
+    let (set, previous) = (
+        &context.workload.meta.name,
+        &context.workload.status.current_revision,
+    );
+    let finding =
+        |predicate: &str| Finding::new(Severity::Warning, Code::RolloutStuck, pod, predicate);
     if !is_updated(context, ordinal) {
         let condition = "if the new template corrects this";
         let remedy = match command {
-            Some(command) => {
-                Remedy::new(format!("{condition}, replace {pod} first, and the others by role"), command.clone())
-            }
+            Some(command) => Remedy::new(
+                format!("{condition}, replace {pod} first, and the others by role"),
+                command.clone(),
+            ),
             None => delete(condition),
         };
         return Some(
-            finding(&format!("has an old revision and blocks the rollout of {set}"))
-                .evidence(reason)
-                .why("the controller waits until it is ready and does not replace it")
-                .remedy(remedy),
+            finding(&format!(
+                "has an old revision and blocks the rollout of {set}"
+            ))
+            .evidence(reason)
+            .why("the controller waits until it is ready and does not replace it")
+            .remedy(remedy),
         );
     }
-    // Without a number, `rollout undo` selects the last template before this one, which may be broken, too.
+    // Without a number, `rollout undo` selects the last template before this one, which may be
+    // broken, too.
     let (action, back) = match command {
-        _ if has_upgraded_member(context) => {
-            ("correct it; do not go back, because a member already runs the new image", None)
-        }
+        _ if has_upgraded_member(context) => (
+            "correct it; do not go back, because a member already runs the new image",
+            None,
+        ),
         Some(_) => (
             "go back",
-            Some(context.plugin(Request::Rollout { set: context.workload.name(), revision: Some(previous.clone()) })),
+            Some(context.plugin(Request::Rollout {
+                set: context.workload.name(),
+                revision: Some(previous.clone()),
+            })),
         ),
         None => (
             "correct it, or run `rollout undo --to-revision` with the number of the last good one",
             Some(context.read(Verb::Get, "controllerrevision {}", &[previous])),
         ),
     };
-    let finding = finding(&format!("has the new revision and blocks the rollout of {set}"))
-        .evidence(reason)
-        .why("the controller does not replace it, even after the template is corrected")
-        .option(format!("if the new template is the cause, {action}"), back);
+    let finding = finding(&format!(
+        "has the new revision and blocks the rollout of {set}"
+    ))
+    .evidence(reason)
+    .why("the controller does not replace it, even after the template is corrected")
+    .option(format!("if the new template is the cause, {action}"), back);
     Some(match command {
-        Some(command) => finding.option(format!("after you have corrected the template, run `{command}`"), None),
+        Some(command) => finding.option(
+            format!("after you have corrected the template, run `{command}`"),
+            None,
+        ),
         None => finding.remedy(delete("after the template is corrected")),
     })
 }
 
-/// Whether a member runs with a new image. Many databases cannot return to the previous version after that.
+/// Whether a member runs with a new image. Many databases cannot return to the previous version
+/// after that.
 fn has_upgraded_member(context: &SetContext<'_>) -> bool {
     let images = |ordinal: &OrdinalContext<'_>| {
-        ordinal.pod.map(|pod| pod.containers.iter().map(|one| one.image.clone()).collect::<Vec<_>>())
+        ordinal.pod.map(|pod| {
+            pod.containers
+                .iter()
+                .map(|one| one.image.clone())
+                .collect::<Vec<_>>()
+        })
     };
-    let old = context.desired_ordinals().find(|ordinal| is_outdated(context, ordinal)).map(images);
-    context
+    let old = context
         .desired_ordinals()
-        .any(|ordinal| ordinal.is_ready() && is_updated(context, ordinal) && Some(images(ordinal)) != old)
+        .find(|ordinal| is_outdated(context, ordinal))
+        .map(images);
+    context.desired_ordinals().any(|ordinal| {
+        ordinal.is_ready() && is_updated(context, ordinal) && Some(images(ordinal)) != old
+    })
 }
 
 fn check_partition(
@@ -154,32 +219,41 @@ fn check_partition(
     outdated: &[String],
     command: Option<&Command>,
 ) -> Option<Finding> {
-    let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else { return None };
+    let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else {
+        return None;
+    };
     if partition == 0 || context.workload.replicas == 0 {
         return None;
     }
     let first = context.workload.pod_name(first_updated(context, partition));
     let remove = || context.change(Change::RemovePartition(context.workload.name()));
-    let command = command.filter(|_| !outdated.is_empty()).map_or_else(remove, Command::clone);
+    let command = command
+        .filter(|_| !outdated.is_empty())
+        .map_or_else(remove, Command::clone);
     let finding = |severity, predicate: &str| {
-        Finding::new(severity, Code::PartitionLeft, context.workload, predicate)
-            .option("if the updated pods work as intended, apply the template to every pod", command)
+        Finding::new(severity, Code::PartitionLeft, context.workload, predicate).option(
+            "if the updated pods work as intended, apply the template to every pod",
+            command,
+        )
     };
     let none = partition >= context.workload.replicas;
     Some(match (rollout, none) {
         (Rollout::Partitioned { .. }, _) => finding(
             Severity::Warning,
-            &format!("has partition {partition}, which keeps {} on the old revision", names::list(outdated)),
+            &format!(
+                "has partition {partition}, which keeps {} on the old revision",
+                names::list(outdated)
+            ),
         ),
-        (_, true) => {
-            finding(Severity::Note, &format!("has partition {partition}")).evidence("template changes reach no pod")
-        }
+        (_, true) => finding(Severity::Note, &format!("has partition {partition}"))
+            .evidence("template changes reach no pod"),
         (_, false) => finding(Severity::Note, &format!("has partition {partition}"))
             .evidence(format!("template changes reach only {first} and up")),
     })
 }
 
-/// Reports a StatefulSet that is being deleted, or whose latest change the controller has not observed.
+/// Reports a StatefulSet that is being deleted, or whose latest change the controller has not
+/// observed.
 pub(crate) fn find_set(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     let meta = &context.workload.meta;
     if meta.deleting.is_some() {
@@ -189,21 +263,38 @@ pub(crate) fn find_set(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         };
         let deletes = context.workload.when_deleted == crate::model::ClaimPolicy::Delete;
         let (severity, why) = if deletes && !context.workload.claim_templates.is_empty() {
-            (Severity::Critical, "its PVCs are deleted with it (whenDeleted: Delete)")
+            (
+                Severity::Critical,
+                "its PVCs are deleted with it (whenDeleted: Delete)",
+            )
         } else {
-            (Severity::Warning, "its PVCs are kept (whenDeleted: Retain); its pods are not recreated")
+            (
+                Severity::Warning,
+                "its PVCs are kept (whenDeleted: Retain); its pods are not recreated",
+            )
         };
         let predicate = format!("is being deleted{finalizers}");
-        findings.push(Finding::new(severity, Code::SetDeleting, context.workload, predicate).why(why));
+        findings
+            .push(Finding::new(severity, Code::SetDeleting, context.workload, predicate).why(why));
     }
     let observed = context.workload.status.observed_generation;
     if let Some(observed) = observed.filter(|observed| *observed < context.workload.generation) {
         let generation = context.workload.generation;
-        let predicate =
-            format!("has generation {generation}, but the controller has only observed generation {observed}");
+        let predicate = format!(
+            "has generation {generation}, but the controller has only observed generation \
+             {observed}"
+        );
         findings.push(
-            Finding::new(Severity::Note, Code::ControllerBehind, context.workload, predicate)
-                .why("the rollout shown may be outdated; if this persists, the controller is not working"),
+            Finding::new(
+                Severity::Note,
+                Code::ControllerBehind,
+                context.workload,
+                predicate,
+            )
+            .why(
+                "the rollout shown may be outdated; if this persists, the controller is not \
+                 working",
+            ),
         );
     }
 }

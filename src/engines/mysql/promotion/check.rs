@@ -22,7 +22,8 @@ pub(in crate::engines::mysql) enum PromotionCheck {
     ReplicatesFrom {
         primary: String,
     },
-    /// `minimum` has the GTIDs that it had received when the plan was made ([`EngineCheck::MINIMUM`](crate::plan::EngineCheck::MINIMUM)).
+    /// `minimum` has the GTIDs that it had received when the plan was made
+    /// ([`EngineCheck::MINIMUM`](crate::plan::EngineCheck::MINIMUM)).
     ReadyToPromote {
         from: String,
         minimum: String,
@@ -62,33 +63,52 @@ impl Condition for PromotionCheck {
             Self::Primary => is_primary(pod, server, all),
             Self::Fenced => is_fenced(pod, server),
             Self::FencedForAll => is_fenced_for_all(pod, server),
-            Self::ReplicatesFrom { primary } if server.is_writable => {
-                Verdict::broken(format!("{pod} is writable, although {primary} is the primary"))
+            Self::ReplicatesFrom { primary } if server.is_writable => Verdict::broken(format!(
+                "{pod} is writable, although {primary} is the primary"
+            )),
+            Self::ReplicatesFrom { primary } | Self::Follows { primary } => {
+                replicates_from(pod, server, primary, all)
             }
-            Self::ReplicatesFrom { primary } | Self::Follows { primary } => replicates_from(pod, server, primary, all),
             Self::HasSource if server.channels.is_empty() => {
                 Verdict::broken(format!("the data of {pod} is that of a primary"))
             }
             Self::HasSource | Self::Responds => Verdict::Holds,
-            Self::HasNoSource => holds_if(server.channels.is_empty(), || format!("{pod} is a replica")),
+            Self::HasNoSource => {
+                holds_if(server.channels.is_empty(), || format!("{pod} is a replica"))
+            }
             Self::AtEndOf { primary } => all.judge(primary, |_, source| {
-                let lag = server.channels.first().map(|channel| topology::lag_bytes(source, channel));
-                holds_if(lag == Some(Known::Value(0)), || format!("{pod} is catching up"))
+                let lag = server
+                    .channels
+                    .first()
+                    .map(|channel| topology::lag_bytes(source, channel));
+                holds_if(lag == Some(Known::Value(0)), || {
+                    format!("{pod} is catching up")
+                })
             }),
-            Self::StoppedAt { position } => match server.channels.first().and_then(super::exchange::final_position) {
+            Self::StoppedAt { position } => match server
+                .channels
+                .first()
+                .and_then(super::exchange::final_position)
+            {
                 Some(found) if found == *position => Verdict::Holds,
-                Some(found) => {
-                    Verdict::broken(format!("{pod} has moved on to {found}: undo, and start a new failover"))
-                }
+                Some(found) => Verdict::broken(format!(
+                    "{pod} has moved on to {found}: undo, and start a new failover"
+                )),
                 None => Verdict::not_yet(format!("{pod} still receives or applies transactions")),
             },
-            Self::ReadyToPromote { from, minimum } => ready_to_promote(pod, server, from, minimum, all),
+            Self::ReadyToPromote { from, minimum } => {
+                ready_to_promote(pod, server, from, minimum, all)
+            }
             Self::AllTransactions => has_all_transactions(pod, None, server, all),
-            Self::FullyReplicated { primary } => has_no_unreplicated_transactions(pod, server, primary, all),
+            Self::FullyReplicated { primary } => {
+                has_no_unreplicated_transactions(pod, server, primary, all)
+            }
             Self::NoErrant { primary } => has_no_errant_transactions(pod, server, primary, all),
-            Self::SemiSyncSource => holds_if(semi_sync::is_on(semi_sync::source_flag(server)), || {
-                format!("commits on {pod} do not wait for replicas")
-            }),
+            Self::SemiSyncSource => {
+                holds_if(semi_sync::is_on(semi_sync::source_flag(server)), || {
+                    format!("commits on {pod} do not wait for replicas")
+                })
+            }
             Self::SemiSyncReplica => holds_if(semi_sync::is_replica_active(server), || {
                 format!("{pod} does not acknowledge received transactions yet")
             }),
@@ -98,7 +118,11 @@ impl Condition for PromotionCheck {
 }
 
 fn is_primary(pod: &str, server: &Server, probed_pods: &ProbedPods<'_>) -> Verdict {
-    let role = if server.is_group_member() { group::role(server) } else { topology::role(probed_pods, server) };
+    let role = if server.is_group_member() {
+        group::role(server)
+    } else {
+        topology::role(probed_pods, server)
+    };
     match role {
         Role::Primary => Verdict::Holds,
         other @ (Role::Replica | Role::StandbyLeader | Role::Peer | Role::Detached) => {
@@ -107,7 +131,8 @@ fn is_primary(pod: &str, server: &Server, probed_pods: &ProbedPods<'_>) -> Verdi
     }
 }
 
-/// The old primary must stay read-only. If it is writable, it was restarted, or another user changed `read_only`.
+/// The old primary must stay read-only. If it is writable, it was restarted, or another user
+/// changed `read_only`.
 fn is_fenced(pod: &str, server: &Server) -> Verdict {
     if server.is_writable {
         return Verdict::broken(format!("{pod} is writable again: undo the switchover"));
@@ -117,21 +142,33 @@ fn is_fenced(pod: &str, server: &Server) -> Verdict {
 
 /// A restart of MariaDB ends the read-only default, and privileged clients then write there again.
 fn is_fenced_for_all(pod: &str, server: &Server) -> Verdict {
-    if server.is_mariadb() && !server.is_on("tx_read_only") && !server.is_on("transaction_read_only") {
-        return Verdict::broken(format!("{pod} accepts writes of privileged users again: it may have restarted"));
+    if server.is_mariadb()
+        && !server.is_on("tx_read_only")
+        && !server.is_on("transaction_read_only")
+    {
+        return Verdict::broken(format!(
+            "{pod} accepts writes of privileged users again: it may have restarted"
+        ));
     }
     is_fenced(pod, server)
 }
 
 /// Whether the replica receives and applies transactions of the new primary.
-fn replicates_from(pod: &str, server: &Server, primary: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
-    let from = |channel| source(probed_pods, channel).is_some_and(|source| source.name() == primary);
+fn replicates_from(
+    pod: &str,
+    server: &Server,
+    primary: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
+    let from =
+        |channel| source(probed_pods, channel).is_some_and(|source| source.name() == primary);
     match server.channels.iter().find(|channel| from(*channel)) {
         None => Verdict::not_yet(format!("{pod} does not replicate from {primary} yet")),
         Some(channel) if channel.is_receiving() && channel.is_applying() => Verdict::Holds,
-        Some(channel) => {
-            Verdict::not_yet(format!("replication from {primary} to {pod} is not running yet ({})", channel.state()))
-        }
+        Some(channel) => Verdict::not_yet(format!(
+            "replication from {primary} to {pod} is not running yet ({})",
+            channel.state()
+        )),
     }
 }
 
@@ -142,17 +179,30 @@ fn unreplicated_transactions(
     primary: &str,
     probed_pods: &ProbedPods<'_>,
 ) -> Result<Gtids, String> {
-    let unknown = || format!("it is unknown whether {pod} has transactions that {primary} does not have");
-    server.difference(new_primary(primary, probed_pods)?).ok_or_else(unknown)
+    let unknown =
+        || format!("it is unknown whether {pod} has transactions that {primary} does not have");
+    server
+        .difference(new_primary(primary, probed_pods)?)
+        .ok_or_else(unknown)
 }
 
 fn new_primary<'p>(primary: &str, probed_pods: &'p ProbedPods<'_>) -> Result<&'p Server, String> {
-    let probed = probed_pods.named(primary).ok_or_else(|| format!("pod {primary} not found"))?;
-    probed.server.as_ref().map_err(|why| format!("{primary} does not respond ({why})"))
+    let probed = probed_pods
+        .named(primary)
+        .ok_or_else(|| format!("pod {primary} not found"))?;
+    probed
+        .server
+        .as_ref()
+        .map_err(|why| format!("{primary} does not respond ({why})"))
 }
 
 /// A privileged session can write to the old primary in spite of the fence.
-fn has_no_errant_transactions(pod: &str, server: &Server, primary: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+fn has_no_errant_transactions(
+    pod: &str,
+    server: &Server,
+    primary: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
     let new_primary = match new_primary(primary, probed_pods) {
         Ok(found)
             if server
@@ -162,13 +212,18 @@ fn has_no_errant_transactions(pod: &str, server: &Server, primary: &str, probed_
         {
             found
         }
-        Ok(_) => return Verdict::unknown(format!("the GTIDs of {pod} and {primary} cannot be compared")),
+        Ok(_) => {
+            return Verdict::unknown(format!(
+                "the GTIDs of {pod} and {primary} cannot be compared"
+            ));
+        }
         Err(why) => return Verdict::unknown(why),
     };
     match errant_transactions(new_primary, server) {
         None => Verdict::Holds,
         Some(gtids) => Verdict::broken(format!(
-            "{pod} has ACCEPTED WRITES that {primary} does not have, up to {gtids}: stop the client, and copy them from the binary log of {pod}"
+            "{pod} has ACCEPTED WRITES that {primary} does not have, up to {gtids}: stop the \
+             client, and copy them from the binary log of {pod}"
         )),
     }
 }
@@ -184,7 +239,8 @@ fn has_no_unreplicated_transactions(
         Err(why) => Verdict::unknown(why),
         Ok(missing) if missing.is_empty() => Verdict::Holds,
         Ok(missing) => Verdict::broken(format!(
-            "{pod} has transactions that {primary} does not have, and stays read-only without a source: {missing}"
+            "{pod} has transactions that {primary} does not have, and stays read-only without a \
+             source: {missing}"
         )),
     }
 }
@@ -197,19 +253,30 @@ fn has_enough_acks(pod: &str, server: &Server) -> Verdict {
             "{number} of {} required replicas acknowledge commits of {pod}",
             semi_sync::required_acks(server)
         )),
-        None => Verdict::unknown(format!("{pod} does not report how many replicas acknowledge its commits")),
+        None => Verdict::unknown(format!(
+            "{pod} does not report how many replicas acknowledge its commits"
+        )),
     }
 }
 
-/// Whether the candidate of a failover can be made writable. No member may be connected to the failed primary, and the
-/// candidate must have executed all transactions that any member has.
-fn ready_to_promote(pod: &str, candidate: &Server, from: &str, minimum: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
-    // The announced data loss counts received transactions as safe, but a restart can discard the relay log.
+/// Whether the candidate of a failover can be made writable. No member may be connected to the
+/// failed primary, and the candidate must have executed all transactions that any member has.
+fn ready_to_promote(
+    pod: &str,
+    candidate: &Server,
+    from: &str,
+    minimum: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
+    // The announced data loss counts received transactions as safe, but a restart can discard the
+    // relay log.
     let planned = candidate.parse_gtids(minimum);
-    let discarded = planned.and_then(|planned| planned.difference(&candidate.received_and_executed_gtids()?));
+    let discarded =
+        planned.and_then(|planned| planned.difference(&candidate.received_and_executed_gtids()?));
     if let Some(discarded) = discarded.filter(|discarded| !discarded.is_empty()) {
         return Verdict::broken(format!(
-            "the data loss has grown: {pod} no longer has the received transactions {discarded}; run `undo`, then start a new failover"
+            "the data loss has grown: {pod} no longer has the received transactions {discarded}; \
+             run `undo`, then start a new failover"
         ));
     }
     has_all_transactions(pod, Some(from), candidate, probed_pods)
@@ -232,16 +299,28 @@ pub(super) fn has_all_transactions(
             Ok(server) => server,
             Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
         };
-        let is_from = |channel| source(probed_pods, channel).is_some_and(|source| source.name() == from);
-        if server.channels.iter().any(|channel| channel.is_receiving() && is_from(channel)) {
+        let is_from =
+            |channel| source(probed_pods, channel).is_some_and(|source| source.name() == from);
+        if server
+            .channels
+            .iter()
+            .any(|channel| channel.is_receiving() && is_from(channel))
+        {
             return Verdict::not_yet(format!("{name} is still connected to {from}"));
         }
-        match server.received_and_executed_gtids().and_then(|known| known.difference(&executed)) {
+        match server
+            .received_and_executed_gtids()
+            .and_then(|known| known.difference(&executed))
+        {
             None => return Verdict::unknown(format!("the transactions of {name} are unknown")),
             Some(missing) if missing.is_empty() => {}
-            Some(missing) if name == pod => return Verdict::not_yet(format!("{pod} has not executed {missing} yet")),
+            Some(missing) if name == pod => {
+                return Verdict::not_yet(format!("{pod} has not executed {missing} yet"));
+            }
             Some(missing) => {
-                return Verdict::broken(format!("{name} has transactions that {pod} does not have: {missing}"));
+                return Verdict::broken(format!(
+                    "{name} has transactions that {pod} does not have: {missing}"
+                ));
             }
         }
     }

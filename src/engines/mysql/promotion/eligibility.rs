@@ -15,17 +15,22 @@ use crate::phrase::few;
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = check_gtids(switchover.members());
     objections.extend(check_replication(switchover));
-    objections.extend(
-        switchover
-            .members()
-            .filter_map(|(member, server)| check_no_errant_transactions(member, server, switchover.primary)),
-    );
-    objections.extend(check_promotable(switchover.request, switchover.candidate, &switchover.siblings));
+    objections.extend(switchover.members().filter_map(|(member, server)| {
+        check_no_errant_transactions(member, server, switchover.primary)
+    }));
+    objections.extend(check_promotable(
+        switchover.request,
+        switchover.candidate,
+        &switchover.siblings,
+    ));
     objections.extend(check_versions(switchover.candidate, switchover.members()));
     objections.extend(check_filters(switchover.from, switchover.primary));
     objections.extend(check_events(switchover));
     objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
-        let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
+        let measured = format!(
+            "persisted_globals_load is off on {}",
+            switchover.from.pod.name
+        );
         Rule::RoleKept
             .permanent(measured)
             .limit("the old primary must not restart writable")
@@ -35,26 +40,40 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-/// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
-pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
+/// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the
+/// binary log of another server.
+pub(super) fn check_gtids<'c>(
+    members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
+) -> Vec<Objection> {
     let rule = "a replica can change its source only with GTIDs";
-    let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
-    let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
+    let without_gtids = members
+        .clone()
+        .filter(|(_, server)| server.executed_gtids().is_none());
+    let by_position =
+        members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
     let without_gtids = without_gtids.map(|(member, _)| {
-        Rule::Settings.permanent(format!("GTIDs are not enabled on {}", member.pod.name)).limit(rule)
+        Rule::Settings
+            .permanent(format!("GTIDs are not enabled on {}", member.pod.name))
+            .limit(rule)
     });
     let by_position = by_position.map(|(member, _)| {
         Rule::Settings
-            .permanent(format!("{} replicates by binary log position, not by GTID", member.pod.name))
+            .permanent(format!(
+                "{} replicates by binary log position, not by GTID",
+                member.pod.name
+            ))
             .limit(rule)
-            .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
+            .hint(
+                "set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB",
+            )
     });
     without_gtids.chain(by_position).collect()
 }
 
 /// Returns the member that a channel replicates from, or the host if it is not a member.
 pub(super) fn source_of(probed_pods: &ProbedPods<'_>, channel: &Channel) -> String {
-    source(probed_pods, channel).map_or_else(|| channel.host.clone(), |source| source.name().to_owned())
+    source(probed_pods, channel)
+        .map_or_else(|| channel.host.clone(), |source| source.name().to_owned())
 }
 
 /// The primary must be the only source of every replica, and replication must be running.
@@ -65,8 +84,11 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         let from = |channel| source_of(switchover.probed_pods, channel);
         match server.channels.as_slice() {
             [channel] if from(channel) != switchover.from.pod.name => {
-                let measured =
-                    format!("{name} replicates from {}, not from {}", from(channel), switchover.from.pod.name);
+                let measured = format!(
+                    "{name} replicates from {}, not from {}",
+                    from(channel),
+                    switchover.from.pod.name
+                );
                 objections.push(
                     Rule::Replicating
                         .permanent(measured)
@@ -75,9 +97,15 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                 );
             }
             [channel] if channel.delay_seconds > 0 => {
-                let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
-                objections
-                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
+                let measured = format!(
+                    "{name} applies transactions with a delay of {}s",
+                    channel.delay_seconds
+                );
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("replicas must not have a configured delay"),
+                );
             }
             [channel] if !channel.is_receiving() || !channel.is_applying() => {
                 let measured = format!("{name} does not replicate ({})", channel.state());
@@ -91,7 +119,10 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                     Rule::Replicating
                         .permanent(measured)
                         .limit("the primary must be the only source of every replica")
-                        .hint(format!("{}; a member that has diverged needs `rebuild`", switchover.from.repair_hint())),
+                        .hint(format!(
+                            "{}; a member that has diverged needs `rebuild`",
+                            switchover.from.repair_hint()
+                        )),
                 );
             }
         }
@@ -115,12 +146,18 @@ pub(super) fn check_no_errant_transactions(
     primary: &Server,
 ) -> Option<Objection> {
     let gtids = errant_transactions(primary, server)?;
-    let measured = format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
-    let objection = Rule::History.permanent(measured).limit("all members must have the same transactions");
+    let measured = format!(
+        "{} has errant transactions that the primary does not have: {gtids}",
+        member.pod.name
+    );
+    let objection = Rule::History
+        .permanent(measured)
+        .limit("all members must have the same transactions");
     Some(
         objection
             .hint(
-                "re-clone this replica, unless they are older than the binary log of a primary that was cloned itself",
+                "re-clone this replica, unless they are older than the binary log of a primary \
+                 that was cloned itself",
             )
             .under(Rule::Errant),
     )
@@ -128,8 +165,12 @@ pub(super) fn check_no_errant_transactions(
 
 /// Equal GTIDs do not show that a filter has skipped transactions.
 pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Objection> {
-    let filters: Vec<&String> =
-        server.channels.iter().flat_map(|channel| &channel.filters).chain(&server.binlog_filters).collect();
+    let filters: Vec<&String> = server
+        .channels
+        .iter()
+        .flat_map(|channel| &channel.filters)
+        .chain(&server.binlog_filters)
+        .collect();
     (!filters.is_empty()).then(|| {
         let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
         Rule::Filters.permanent(measured)
@@ -138,14 +179,24 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
 
 /// Events are disabled on replicas, and stay so after a promotion.
 pub(super) fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
-    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
-    let measured = format!("{from} has scheduled events: {}", switchover.primary.events.as_ref()?);
-    let objection =
-        Rule::Events.permanent(measured).limit(format!("they would not run on {to}, and could still write to {from}"));
-    Some(objection.hint(format!("run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards")))
+    let (from, to) = (
+        &switchover.from.pod.name,
+        &switchover.request.candidate.pod.name,
+    );
+    let measured = format!(
+        "{from} has scheduled events: {}",
+        switchover.primary.events.as_ref()?
+    );
+    let objection = Rule::Events.permanent(measured).limit(format!(
+        "they would not run on {to}, and could still write to {from}"
+    ));
+    Some(objection.hint(format!(
+        "run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards"
+    )))
 }
 
-/// The candidate needs a stable host name, and a binary log with everything that the other replicas are missing.
+/// The candidate needs a stable host name, and a binary log with everything that the other replicas
+/// are missing.
 pub(super) fn check_promotable(
     request: &PromotionRequest<'_>,
     candidate: &Server,
@@ -155,20 +206,29 @@ pub(super) fn check_promotable(
     let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
     objections.extend(check_dns_name(&request.candidate));
     if !candidate.logs_updates() {
-        let measured = format!("{name} does not log received transactions (log_bin, log_replica_updates)");
-        objections
-            .push(Rule::Settings.permanent(measured).limit("the other members will replicate from its binary log"));
+        let measured =
+            format!("{name} does not log received transactions (log_bin, log_replica_updates)");
+        objections.push(
+            Rule::Settings
+                .permanent(measured)
+                .limit("the other members will replicate from its binary log"),
+        );
     }
     let purged = candidate.variable("gtid_purged").and_then(Gtids::parse_set);
     for (member, server) in siblings {
-        let missing =
-            purged.as_ref().zip(server.executed_gtids()).and_then(|(purged, executed)| purged.difference(&executed));
+        let missing = purged
+            .as_ref()
+            .zip(server.executed_gtids())
+            .and_then(|(purged, executed)| purged.difference(&executed));
         if missing.is_some_and(|missing| !missing.is_empty()) {
-            let measured = format!("{name} has purged binary logs that {} still needs", member.pod.name);
+            let measured = format!(
+                "{name} has purged binary logs that {} still needs",
+                member.pod.name
+            );
             objections.push(
-                Rule::Incomplete
-                    .permanent(measured)
-                    .limit("the candidate must have all transactions that other replicas are missing"),
+                Rule::Incomplete.permanent(measured).limit(
+                    "the candidate must have all transactions that other replicas are missing",
+                ),
             );
         }
     }
@@ -181,16 +241,32 @@ pub(super) fn check_versions<'c>(
     members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
 ) -> Vec<Objection> {
     let Some(candidate_version) = candidate.release() else {
-        return vec![Rule::Settings.unknown("unknown candidate version").limit("unknown counts as unsafe")];
+        return vec![
+            Rule::Settings
+                .unknown("unknown candidate version")
+                .limit("unknown counts as unsafe"),
+        ];
     };
     // Older versions do not know `CHANGE REPLICATION SOURCE TO`.
-    let is_unsupported =
-        |server: &Server| !server.is_mariadb() && server.release().is_some_and(|release| release[..] < [8, 0, 23][..]);
+    let is_unsupported = |server: &Server| {
+        !server.is_mariadb()
+            && server
+                .release()
+                .is_some_and(|release| release[..] < [8, 0, 23][..])
+    };
     if let Some((member, server)) = members.clone().find(|(_, server)| is_unsupported(server)) {
         let measured = format!("{} runs MySQL {}", member.pod.name, server.short_version());
-        return vec![Rule::Settings.permanent(measured).limit("a promotion needs MySQL 8.0.23 or later")];
+        return vec![
+            Rule::Settings
+                .permanent(measured)
+                .limit("a promotion needs MySQL 8.0.23 or later"),
+        ];
     }
-    let older = members.filter(|(_, server)| server.release().is_none_or(|version| version < candidate_version));
+    let older = members.filter(|(_, server)| {
+        server
+            .release()
+            .is_none_or(|version| version < candidate_version)
+    });
     older
         .map(|(member, server)| {
             let measured = format!(
@@ -199,7 +275,9 @@ pub(super) fn check_versions<'c>(
                 server.short_version(),
                 candidate.short_version()
             );
-            Rule::Settings.permanent(measured).limit("a replica must not be older than its source")
+            Rule::Settings
+                .permanent(measured)
+                .limit("a replica must not be older than its source")
         })
         .collect()
 }
@@ -209,14 +287,20 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
     let from = &switchover.from.pod.name;
     let mut notes = Vec::new();
     if switchover.primary.is_mariadb() {
-        let connected = switchover.primary.privileged_users.as_ref().map(|users| format!(" (connected now: {users})"));
+        let connected = switchover
+            .primary
+            .privileged_users
+            .as_ref()
+            .map(|users| format!(" (connected now: {users})"));
         notes.push(format!(
-            "read_only does not apply to privileged users{}, so new transactions on {from} are read-only during the switchover; \
-             afterwards these users must connect through a Service, or they write to a replica",
+            "read_only does not apply to privileged users{}, so new transactions on {from} are \
+             read-only during the switchover; afterwards these users must connect through a \
+             Service, or they write to a replica",
             connected.unwrap_or_default()
         ));
         notes.push(
-            "MariaDB does not persist read_only: after a restart, the value in the configuration of the pod applies"
+            "MariaDB does not persist read_only: after a restart, the value in the configuration \
+             of the pod applies"
                 .to_owned(),
         );
     }

@@ -1,5 +1,5 @@
-//! A promotion by exchange of volumes. It needs no GTIDs: all replicas stop at one position, and continue with the first file of the binary
-//! log that the primary writes on its new volume.
+//! A promotion by exchange of volumes. It needs no GTIDs: all replicas stop at one position, and
+//! continue with the first file of the binary log that the primary writes on its new volume.
 //!
 //! ```text
 //! before   save the replication credentials of the candidate in its data, for the member that gets the other volumes
@@ -31,34 +31,61 @@ pub(in crate::engines::mysql) fn why_primary_stays(
     let reason = |server: &Server| {
         let reasons = [
             (!has_gtids(server), "replicates by binary log position"),
-            (!server.logs_updates(), "has no binary log of replicated transactions"),
-            (server.is_writable, "is a writable replica"),
-            (!server.is_mariadb() && server.release()?[..] < [8, 0, 23][..], "runs a MySQL before 8.0.23"),
             (
-                server.ignores_persisted_variables() || has_failed && !server.can_persist_read_only(),
+                !server.logs_updates(),
+                "has no binary log of replicated transactions",
+            ),
+            (server.is_writable, "is a writable replica"),
+            (
+                !server.is_mariadb() && server.release()?[..] < [8, 0, 23][..],
+                "runs a MySQL before 8.0.23",
+            ),
+            (
+                server.ignores_persisted_variables()
+                    || has_failed && !server.can_persist_read_only(),
                 "cannot keep read_only on its volume",
             ),
         ];
-        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+        reasons
+            .into_iter()
+            .find_map(|(applies, reason)| applies.then_some(reason))
     };
-    let mut replicas = probed_pods.responding().filter(|(_, server)| !server.channels.is_empty());
-    replicas
-        .find_map(|(probed, server)| Some(Rule::Settings.permanent(format!("{} {}", probed.name(), reason(server)?))))
+    let mut replicas = probed_pods
+        .responding()
+        .filter(|(_, server)| !server.channels.is_empty());
+    replicas.find_map(|(probed, server)| {
+        Some(Rule::Settings.permanent(format!("{} {}", probed.name(), reason(server)?)))
+    })
 }
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (switchover.request, switchover.from, &switchover.request.candidate);
+    let (request, from, to) = (
+        switchover.request,
+        switchover.from,
+        &switchover.request.candidate,
+    );
     let (primary, candidate) = (&from.pod.name, switchover.candidate);
     let must_wait = |(member, server): &Responding<'_, Server>| {
         member.pod == to.pod || !has_gtids(server) || !candidate.logs_updates()
     };
-    let catch_up = switchover.replicas().filter(must_wait).map(|(member, _)| wait_for_end(from, member));
-    let parked: Vec<_> =
-        switchover.siblings.iter().filter(|(_, server)| !has_gtids(server)).map(|(member, _)| *member).collect();
-    let at_end = PromotionCheck::AtEndOf { primary: primary.clone() };
+    let catch_up = switchover
+        .replicas()
+        .filter(must_wait)
+        .map(|(member, _)| wait_for_end(from, member));
+    let parked: Vec<_> = switchover
+        .siblings
+        .iter()
+        .filter(|(_, server)| !has_gtids(server))
+        .map(|(member, _)| *member)
+        .collect();
+    let at_end = PromotionCheck::AtEndOf {
+        primary: primary.clone(),
+    };
     Promotion::unless_refused(objections(switchover), || Promotion {
         summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
-        interim_notes: vec!["tables with ENGINE=MEMORY are empty afterwards, as after any restart".to_owned()],
+        interim_notes: vec![
+            "tables with ENGINE=MEMORY are empty afterwards, as after any restart".to_owned(),
+        ],
         before: vec![steps::save_credentials(to, to, "its next volumes")],
         fence: [stop_writes(from, candidate)]
             .into_iter()
@@ -68,21 +95,35 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         promote: vec![hand_over(to, candidate, Vec::new())],
         handover: Handover {
             may_stop: vec![
-                PromotionCheck::FencedForAll.of(primary, format!("{primary} is read-only for all users")),
-                at_end.of(&to.pod.name, format!("{} has all transactions", to.pod.name)),
+                PromotionCheck::FencedForAll
+                    .of(primary, format!("{primary} is read-only for all users")),
+                at_end.of(
+                    &to.pod.name,
+                    format!("{} has all transactions", to.pod.name),
+                ),
             ],
             demote: demote(switchover),
             ..handover(request)
         },
-        after: switchover.siblings.iter().map(|sibling| follow(request, sibling.0)).collect(),
+        after: switchover
+            .siblings
+            .iter()
+            .map(|sibling| follow(request, sibling.0))
+            .collect(),
         ..Promotion::default()
     })
 }
 
 fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (to, primary, candidate) = (&switchover.request.candidate, switchover.primary, switchover.candidate);
+    let (to, primary, candidate) = (
+        &switchover.request.candidate,
+        switchover.primary,
+        switchover.candidate,
+    );
     let mut objections = eligibility::check_replication(switchover);
-    objections.extend(eligibility::check_no_errant_transactions(to, candidate, primary));
+    objections.extend(eligibility::check_no_errant_transactions(
+        to, candidate, primary,
+    ));
     objections.extend(
         [(switchover.from, primary), (to, candidate)]
             .into_iter()
@@ -90,24 +131,41 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     );
     objections.extend(eligibility::check_events(switchover));
     let differs = ["version", "datadir"].into_iter().find(|name| {
-        let value =
-            |server: &'_ Server| server.variable(name).and_then(|value| value.split('-').next()).map(str::to_owned);
+        let value = |server: &'_ Server| {
+            server
+                .variable(name)
+                .and_then(|value| value.split('-').next())
+                .map(str::to_owned)
+        };
         value(primary) != value(candidate)
     });
     objections.extend(differs.map(|name| {
-        let measured = format!("{} has another {name} than {}", to.pod.name, switchover.from.pod.name);
-        Rule::Settings.permanent(measured).limit("each must start with the data of the other")
+        let measured = format!(
+            "{} has another {name} than {}",
+            to.pod.name, switchover.from.pod.name
+        );
+        Rule::Settings
+            .permanent(measured)
+            .limit("each must start with the data of the other")
     }));
     objections
 }
 
 pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
-    let (request, to, candidate) = (failover.request, &failover.request.candidate, failover.candidate);
+    let (request, to, candidate) = (
+        failover.request,
+        &failover.request.candidate,
+        failover.candidate,
+    );
     let by_gtid = failover.members().all(|(_, server)| has_gtids(server));
     let mut objections = failover.check_replication();
     objections.extend(eligibility::check_filters(to, candidate));
     if objections.iter().all(Objection::can_be_overridden) {
-        objections.extend(if by_gtid { failover.check_most_advanced() } else { check_furthest(failover) });
+        objections.extend(if by_gtid {
+            failover.check_most_advanced()
+        } else {
+            check_furthest(failover)
+        });
     }
     // Only the binary log of the candidate could give a sibling what it lacks.
     let can_follow = |server: &Server| match (by_gtid, candidate.received_and_executed_gtids()) {
@@ -120,31 +178,54 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
         }
         _ => position_of(server) == position_of(candidate),
     };
-    let (following, behind): (Vec<_>, Vec<_>) =
-        failover.siblings.iter().copied().partition(|(_, server)| can_follow(server));
+    let (following, behind): (Vec<_>, Vec<_>) = failover
+        .siblings
+        .iter()
+        .copied()
+        .partition(|(_, server)| can_follow(server));
     // MySQL itself notices a gap in GTIDs.
     let parked = following.iter().filter(|(_, server)| !has_gtids(server));
-    let parked = parked.chain(behind.iter().filter(|(_, server)| server.is_mariadb() || !has_gtids(server)));
+    let parked = parked.chain(
+        behind
+            .iter()
+            .filter(|(_, server)| server.is_mariadb() || !has_gtids(server)),
+    );
     let ready = if by_gtid {
         steps::promote_without_primary(to, candidate, failover.failed_primary.pod.as_str()).requires
     } else {
         vec![stopped_at((to, candidate))]
     };
     let rebuild = |(member, _): &Responding<'_, Server>| {
-        let command = kubectl("stateful rebuild {} -n {}", &[&member.pod.name, &request.workload.meta.namespace]);
-        format!("{} lacks transactions that are in no binary log, and stays behind until `{command}`", member.pod.name)
+        let command = kubectl(
+            "stateful rebuild {} -n {}",
+            &[&member.pod.name, &request.workload.meta.namespace],
+        );
+        format!(
+            "{} lacks transactions that are in no binary log, and stays behind until `{command}`",
+            member.pod.name
+        )
     };
     Promotion::unless_refused(objections, || {
         let plain = failover.promotion();
-        let unchanged = |sibling: &Responding<'_, Server>| Vec::from_iter((!by_gtid).then(|| stopped_at(*sibling)));
+        let unchanged = |sibling: &Responding<'_, Server>| {
+            Vec::from_iter((!by_gtid).then(|| stopped_at(*sibling)))
+        };
         Promotion {
             summary: plain.summary,
             notes: behind.iter().map(rebuild).collect(),
             before: vec![steps::save_credentials(to, to, "its next volumes")],
-            fence: parked.map(|sibling| Step { requires: unchanged(sibling), ..park(sibling.0) }).collect(),
+            fence: parked
+                .map(|sibling| Step {
+                    requires: unchanged(sibling),
+                    ..park(sibling.0)
+                })
+                .collect(),
             promote: vec![hand_over(to, candidate, ready)],
             handover: handover(request),
-            after: following.iter().map(|sibling| follow(request, sibling.0)).collect(),
+            after: following
+                .iter()
+                .map(|sibling| follow(request, sibling.0))
+                .collect(),
             loss: plain.loss,
             limit_loss: plain.limit_loss,
             ..Promotion::default()
@@ -156,9 +237,13 @@ fn has_gtids(server: &Server) -> bool {
     server.executed_gtids().is_some() && server.channels.iter().all(|channel| channel.by_gtid)
 }
 
-/// Where a replica without a source has stopped; `None` while it may continue. The texts of two positions have their order.
+/// Where a replica without a source has stopped; `None` while it may continue. The texts of two
+/// positions have their order.
 pub(super) fn final_position(channel: &Channel) -> Option<String> {
-    let (file, offset) = channel.applied.as_ref().filter(|_| channel.is_idle && !channel.is_receiving())?;
+    let (file, offset) = channel
+        .applied
+        .as_ref()
+        .filter(|_| channel.is_idle && !channel.is_receiving())?;
     Some(format!("{file}:{offset:010}"))
 }
 
@@ -175,9 +260,10 @@ fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
                     .transient(format!("{name} still applies transactions"))
                     .limit("positions are compared at rest"),
             ),
-            (Some(own), Some(other)) if own > other => {
-                Some(not_most_advanced(name, format!("{name} is at {own}, {candidate} at {other}")))
-            }
+            (Some(own), Some(other)) if own > other => Some(not_most_advanced(
+                name,
+                format!("{name} is at {own}, {candidate} at {other}"),
+            )),
             (Some(_), _) => None,
         }
     };
@@ -186,12 +272,18 @@ fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
 
 fn stopped_at((member, server): Responding<'_, Server>) -> Check {
     let (name, position) = (&member.pod.name, position_of(server).unwrap_or_default());
-    PromotionCheck::StoppedAt { position }.of(name, format!("{name} has applied all that it has received"))
+    PromotionCheck::StoppedAt { position }
+        .of(name, format!("{name} has applied all that it has received"))
 }
 
-/// The volumes of the primary are as read-only at their next start as those of the candidate are now.
+/// The volumes of the primary are as read-only at their next start as those of the candidate are
+/// now.
 fn persistence(candidate: &Server) -> &'static str {
-    if candidate.is_on("super_read_only") { "persist" } else { "running" }
+    if candidate.is_on("super_read_only") {
+        "persist"
+    } else {
+        "running"
+    }
 }
 
 fn stop_writes(primary: &MemberServer, candidate: &Server) -> Step {
@@ -200,10 +292,17 @@ fn stop_writes(primary: &MemberServer, candidate: &Server) -> Step {
         format!("make {name} read-only and disconnect its clients"),
         operations::STOP_WRITES.with(&[persistence(candidate)]),
     );
-    let revert = primary.poll(format!("make {name} writable again"), operations::UNFENCE.with(&[]));
+    let revert = primary.poll(
+        format!("make {name} writable again"),
+        operations::UNFENCE.with(&[]),
+    );
     Step::idempotent(
         effect,
-        Undo::by(revert, AppliedWhen::Idempotent, vec![steps::is_primary(primary)]),
+        Undo::by(
+            revert,
+            AppliedWhen::Idempotent,
+            vec![steps::is_primary(primary)],
+        ),
         COMMAND_TIMEOUT,
     )
 }
@@ -212,18 +311,34 @@ fn wait_for_end(primary: &MemberServer, replica: &MemberServer) -> Step {
     let effect = Effect::Pipe {
         from: primary.process(operations::END_POSITION.with(&[])),
         into: replica.process(operations::WAIT_FOR_POSITION.with(&[])),
-        description: format!("wait for {} to apply all transactions of {}", replica.pod.name, primary.pod.name),
+        description: format!(
+            "wait for {} to apply all transactions of {}",
+            replica.pod.name, primary.pod.name
+        ),
     };
-    Step::idempotent(effect, Undo::NotNeeded { why: "waiting changes nothing".to_owned() }, COMMAND_TIMEOUT)
+    Step::idempotent(
+        effect,
+        Undo::NotNeeded {
+            why: "waiting changes nothing".to_owned(),
+        },
+        COMMAND_TIMEOUT,
+    )
 }
 
 fn park(replica: &MemberServer) -> Step {
     let command = |verb: &str, word| {
-        replica.command(format!("{verb} replication on {}", replica.pod.name), operations::PARK.with(&[word]))
+        replica.command(
+            format!("{verb} replication on {}", replica.pod.name),
+            operations::PARK.with(&[word]),
+        )
     };
     Step::idempotent(
         command("stop", "park"),
-        Undo::by(command("restart", "resume"), AppliedWhen::Idempotent, Vec::new()),
+        Undo::by(
+            command("restart", "resume"),
+            AppliedWhen::Idempotent,
+            Vec::new(),
+        ),
         COMMAND_TIMEOUT,
     )
 }
@@ -231,11 +346,23 @@ fn park(replica: &MemberServer) -> Step {
 /// `ready` no longer holds once the source is forgotten, so a repetition does without it.
 fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
     let name = &to.pod.name;
-    let revert =
-        to.command(format!("keep {name} as a replica"), operations::KEEP_SOURCE.with(&[persistence(candidate)]));
-    let by = Box::new(Reversal { effect: revert, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() });
-    let undo = Undo::PointOfNoReturn { by, why: format!("the volumes of {name} go to the primary") };
-    let effect = to.command(format!("make the data of {name} that of the primary"), operations::HAND_OVER.with(&[]));
+    let revert = to.command(
+        format!("keep {name} as a replica"),
+        operations::KEEP_SOURCE.with(&[persistence(candidate)]),
+    );
+    let by = Box::new(Reversal {
+        effect: revert,
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    });
+    let undo = Undo::PointOfNoReturn {
+        by,
+        why: format!("the volumes of {name} go to the primary"),
+    };
+    let effect = to.command(
+        format!("make the data of {name} that of the primary"),
+        operations::HAND_OVER.with(&[]),
+    );
     let is_done = PromotionCheck::HasNoSource.of(name, format!("{name} has no source"));
     Step {
         requires: ready,
@@ -246,11 +373,17 @@ fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
 
 fn handover(request: &PromotionRequest<'_>) -> Handover {
     let (primary, candidate) = (request.new_primary(), &request.candidate.pod.name);
-    let effect =
-        primary.poll(format!("make sure that {} accepts writes", primary.pod.name), operations::TAKE_OVER.with(&[]));
-    let undo = Undo::NotNeeded { why: "it is the primary".to_owned() };
+    let effect = primary.poll(
+        format!("make sure that {} accepts writes", primary.pod.name),
+        operations::TAKE_OVER.with(&[]),
+    );
+    let undo = Undo::NotNeeded {
+        why: "it is the primary".to_owned(),
+    };
     Handover {
-        is_unpromoted: Some(PromotionCheck::HasSource.of(candidate, format!("{candidate} is a replica"))),
+        is_unpromoted: Some(
+            PromotionCheck::HasSource.of(candidate, format!("{candidate} is a replica")),
+        ),
         take_over: vec![Step {
             ensures: vec![steps::is_primary(primary)],
             ..Step::idempotent(effect, undo, REPLICATION_TIMEOUT)
@@ -261,37 +394,83 @@ fn handover(request: &PromotionRequest<'_>) -> Handover {
 
 fn follows(member: &MemberServer, primary: &MemberServer) -> Check {
     let (name, primary) = (&member.pod.name, &primary.pod.name);
-    PromotionCheck::Follows { primary: primary.clone() }.of(name, format!("{name} replicates from {primary}"))
+    PromotionCheck::Follows {
+        primary: primary.clone(),
+    }
+    .of(name, format!("{name} replicates from {primary}"))
 }
 
 fn attaching(effect: Effect, member: &MemberServer, primary: &MemberServer) -> Step {
-    let undo = Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() };
-    Step { ensures: vec![follows(member, primary)], ..Step::idempotent(effect, undo, REPLICATION_TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "replicas always replicate from the current primary".to_owned(),
+    };
+    Step {
+        ensures: vec![follows(member, primary)],
+        ..Step::idempotent(effect, undo, REPLICATION_TIMEOUT)
+    }
 }
 
 /// Also a replica with GTIDs is restarted: it would try again only after a minute.
 fn follow(request: &PromotionRequest<'_>, member: &MemberServer) -> Step {
     let primary = request.new_primary();
-    let description = format!("make {} continue with the new binary log of {}", member.pod.name, primary.pod.name);
-    let (from, into) =
-        (primary.process(operations::START_POSITION.with(&[])), member.process(operations::FOLLOW.with(&[])));
-    attaching(Effect::Pipe { from, into, description }, member, primary)
+    let description = format!(
+        "make {} continue with the new binary log of {}",
+        member.pod.name, primary.pod.name
+    );
+    let (from, into) = (
+        primary.process(operations::START_POSITION.with(&[])),
+        member.process(operations::FOLLOW.with(&[])),
+    );
+    attaching(
+        Effect::Pipe {
+            from,
+            into,
+            description,
+        },
+        member,
+        primary,
+    )
 }
 
 /// The candidate replicates as before, with the data of the old primary.
 fn demote(switchover: &Switchover<'_>) -> Vec<Step> {
-    let (primary, member, candidate) = (switchover.from, &switchover.request.candidate, switchover.candidate);
-    let host = candidate.channels.first().map(|channel| channel.host.as_str()).unwrap_or_default();
-    let (port, flags) =
-        (switchover.primary.variable("port").unwrap_or("3306"), semi_sync_settings::old_primary_flags(switchover));
-    let source = if has_gtids(candidate) { operations::READ_SAVED_CREDENTIALS } else { operations::SOURCE_OPTIONS };
+    let (primary, member, candidate) = (
+        switchover.from,
+        &switchover.request.candidate,
+        switchover.candidate,
+    );
+    let host = candidate
+        .channels
+        .first()
+        .map(|channel| channel.host.as_str())
+        .unwrap_or_default();
+    let (port, flags) = (
+        switchover.primary.variable("port").unwrap_or("3306"),
+        semi_sync_settings::old_primary_flags(switchover),
+    );
+    let source = if has_gtids(candidate) {
+        operations::READ_SAVED_CREDENTIALS
+    } else {
+        operations::SOURCE_OPTIONS
+    };
     let effect = Effect::Pipe {
         from: primary.process(source.with(&[])),
         into: member.process(operations::DEMOTE.with(&steps::demote_args(host, port, &flags))),
-        description: format!("make {} replicate from {}", member.pod.name, primary.pod.name),
+        description: format!(
+            "make {} replicate from {}",
+            member.pod.name, primary.pod.name
+        ),
     };
-    let responds = PromotionCheck::Responds.of(&member.pod.name, format!("{} responds", member.pod.name));
+    let responds =
+        PromotionCheck::Responds.of(&member.pod.name, format!("{} responds", member.pod.name));
     let semi_sync = steps::enable_semi_sync(switchover, primary);
-    let attach = Step { requires: vec![responds], ..attaching(effect, member, primary) };
-    [attach].into_iter().chain(semi_sync).chain([steps::delete_saved_credentials(primary)]).collect()
+    let attach = Step {
+        requires: vec![responds],
+        ..attaching(effect, member, primary)
+    };
+    [attach]
+        .into_iter()
+        .chain(semi_sync)
+        .chain([steps::delete_saved_credentials(primary)])
+        .collect()
 }

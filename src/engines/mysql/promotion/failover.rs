@@ -1,6 +1,5 @@
-//! Failover: a replica becomes the primary while the old primary does not respond. The candidate must have all transactions
-//! that any remaining member has.
-//! The phases of the plan:
+//! Failover: a replica becomes the primary while the old primary does not respond. The candidate
+//! must have all transactions that any remaining member has. The phases of the plan:
 //!
 //! ```text
 //! before   without other replicas, save the replication credentials of the candidate
@@ -15,7 +14,8 @@ use super::{Failover, eligibility, semi_sync_settings, steps};
 use crate::engine::replication::not_most_advanced;
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
+    Redirect, Rejoin,
 };
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
@@ -35,7 +35,13 @@ pub(in crate::engines::mysql) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,
 ) -> Option<Probe> {
-    let OldPrimary::Failed(FailedPrimary { server: Some(member), .. }) = &request.old_primary else { return None };
+    let OldPrimary::Failed(FailedPrimary {
+        server: Some(member),
+        ..
+    }) = &request.old_primary
+    else {
+        return None;
+    };
     let probed_pods = answers.parse(Server::read);
     let candidate = probed_pods.answer_of(&request.candidate.pod.name).ok()?;
     let (file, _) = candidate.logs.last()?;
@@ -58,10 +64,12 @@ impl Failover<'_> {
     pub(super) fn refuse_group_replication(&self) -> Option<Promotion> {
         self.candidate.is_group_member().then(|| {
             Promotion::none(
-                "Group Replication elects a new primary by itself as long as a majority of members is online",
+                "Group Replication elects a new primary by itself as long as a majority of members \
+                 is online",
                 "a majority is online, or it is not known which members are",
                 Some(
-                    "if the group has lost its majority, `kubectl stateful status` prints the command that recovers it",
+                    "if the group has lost its majority, `kubectl stateful status` prints the \
+                     command that recovers it",
                 ),
             )
         })
@@ -71,16 +79,23 @@ impl Failover<'_> {
         let mut objections = eligibility::check_gtids(self.members());
         objections.extend(self.rejoin_objection());
         objections.extend(self.check_replication());
-        if objections.iter().all(|objection| objection.can_be_overridden() && objection.rule != Rule::Diverged) {
+        if objections
+            .iter()
+            .all(|objection| objection.can_be_overridden() && objection.rule != Rule::Diverged)
+        {
             objections.extend(self.check_most_advanced());
         }
-        objections.extend(eligibility::check_promotable(self.request, self.candidate, &self.siblings));
+        objections.extend(eligibility::check_promotable(
+            self.request,
+            self.candidate,
+            &self.siblings,
+        ));
         objections.extend(eligibility::check_versions(self.candidate, self.members()));
         objections
     }
 
-    /// Refuses if the failed primary cannot be configured to start read-only through a file on its volume. The candidate is
-    /// checked in its place, because both have the same pod template.
+    /// Refuses if the failed primary cannot be configured to start read-only through a file on its
+    /// volume. The candidate is checked in its place, because both have the same pod template.
     fn rejoin_objection(&self) -> Option<Objection> {
         if self.candidate.can_persist_read_only() {
             return None;
@@ -88,33 +103,42 @@ impl Failover<'_> {
         let (name, version) = (self.candidate_name(), self.candidate.short_version());
         let measured = if self.candidate.is_mariadb() {
             format!(
-                "{version} does not persist read_only, and does not seem to read option files in its data directory \
-                 (the home directory of its process on {name})"
+                "{version} does not persist read_only, and does not seem to read option files in \
+                 its data directory (the home directory of its process on {name})"
             )
         } else if self.candidate.ignores_persisted_variables() {
             format!("persisted_globals_load is off on {name}")
         } else {
             format!("{version} does not persist read_only across restarts")
         };
-        let objection = Rule::RoleKept.permanent(measured).limit("the failed primary must not restart writable");
+        let objection = Rule::RoleKept
+            .permanent(measured)
+            .limit("the failed primary must not restart writable");
         Some(objection.hint(
-            "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
-             `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",
+            "fail over manually: make sure that the failed primary cannot start; on the most \
+             advanced replica, run `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the \
+             others, run `CHANGE MASTER TO MASTER_HOST`",
         ))
     }
 
-    /// Every replica must replicate from the failed primary, or from one that does: an interrupted switchover leaves such a chain.
-    /// Replicas must apply transactions and be read-only.
+    /// Every replica must replicate from the failed primary, or from one that does: an interrupted
+    /// switchover leaves such a chain. Replicas must apply transactions and be read-only.
     pub(super) fn check_replication(&self) -> Vec<Objection> {
-        let (namespace, from) = (&self.request.workload.meta.namespace, self.failed_primary.pod.as_str());
+        let (namespace, from) = (
+            &self.request.workload.meta.namespace,
+            self.failed_primary.pod.as_str(),
+        );
         // The failed primary may have no pod.
         let is_direct = |channel: &Channel| {
             let source = eligibility::source_of(self.probed_pods, channel);
             // In an exchange, the planner has checked that another host is a Service of a member.
-            let is_service = self.request.exchange.is_some() && self.probed_pods.named(&source).is_none();
+            let is_service =
+                self.request.exchange.is_some() && self.probed_pods.named(&source).is_none();
             source == from || is_at(namespace, from, None, &channel.host) || is_service
         };
-        let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
+        let direct = self
+            .members()
+            .filter(|(_, server)| server.channels.iter().any(is_direct));
         let mut objections = Vec::new();
         for (member, server) in self.members() {
             let name = &member.pod.name;
@@ -126,27 +150,43 @@ impl Failover<'_> {
                 );
             }
             if server.channels.is_empty() && name != self.candidate_name() {
-                objections.push(FailedPrimary::diverged_replica(name, "replicates from no server"));
+                objections.push(FailedPrimary::diverged_replica(
+                    name,
+                    "replicates from no server",
+                ));
                 continue;
             }
             let [channel] = server.channels.as_slice() else {
                 let measured = format!("{name} has {} sources", server.channels.len());
                 objections.push(
-                    Rule::Replicating.permanent(measured).limit("the primary must be the only source of every replica"),
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("the primary must be the only source of every replica"),
                 );
                 continue;
             };
             let source = eligibility::source_of(self.probed_pods, channel);
             if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
-                let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
+                let measured = format!(
+                    "{name} replicates from {source}, not from {}",
+                    self.failed_primary.pod
+                );
                 objections.push(
-                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed primary"),
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("all replicas must replicate from the failed primary"),
                 );
             }
             if channel.delay_seconds > 0 {
-                let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
-                objections
-                    .push(Rule::Replicating.permanent(measured).limit("replicas must not have a configured delay"));
+                let measured = format!(
+                    "{name} applies transactions with a delay of {}s",
+                    channel.delay_seconds
+                );
+                objections.push(
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("replicas must not have a configured delay"),
+                );
             }
             if !channel.is_applying() {
                 let measured = format!("{name} does not apply transactions ({})", channel.state());
@@ -157,7 +197,10 @@ impl Failover<'_> {
                 );
             }
             if is_direct(channel) && channel.is_receiving() {
-                objections.push(self.failed_primary.still_connected(name, "replica_net_timeout"));
+                objections.push(
+                    self.failed_primary
+                        .still_connected(name, "replica_net_timeout"),
+                );
             }
         }
         objections
@@ -169,15 +212,21 @@ impl Failover<'_> {
         let candidate_gtids = self.candidate.received_and_executed_gtids();
         let others = self.siblings.iter().filter_map(|(member, server)| {
             let other = &member.pod.name;
-            let Some(missing) = candidate_gtids
-                .as_ref()
-                .and_then(|candidate_gtids| server.received_and_executed_gtids()?.difference(candidate_gtids))
-            else {
-                let measured = format!("it is unknown whether {other} has transactions that {name} does not have");
+            let Some(missing) = candidate_gtids.as_ref().and_then(|candidate_gtids| {
+                server
+                    .received_and_executed_gtids()?
+                    .difference(candidate_gtids)
+            }) else {
+                let measured = format!(
+                    "it is unknown whether {other} has transactions that {name} does not have"
+                );
                 return Some(Rule::NotRead.unknown(measured));
             };
             (!missing.is_empty()).then(|| {
-                not_most_advanced(other, format!("{other} has transactions that {name} does not have: {missing}"))
+                not_most_advanced(
+                    other,
+                    format!("{other} has transactions that {name} does not have: {missing}"),
+                )
             })
         });
         others.collect()
@@ -186,44 +235,81 @@ impl Failover<'_> {
     pub(super) fn promotion(&self) -> Promotion {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let loss = self.data_loss();
-        let unreplicated = loss.transactions.value().copied().filter(|number| *number > 0);
+        let unreplicated = loss
+            .transactions
+            .value()
+            .copied()
+            .filter(|number| *number > 0);
         // The promotion deletes the candidate's replication credentials.
-        let read_credentials = self
-            .siblings
-            .first()
-            .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
-        let replicate =
-            unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, self.candidate));
+        let read_credentials = self.siblings.first().map_or_else(
+            || steps::saved_credentials(to),
+            |(member, _)| steps::credentials(member),
+        );
+        let replicate = unreplicated
+            .is_none()
+            .then(|| steps::rejoin(self.failed_primary, read_credentials, to, self.candidate));
         let saves_credentials = self.siblings.is_empty();
-        let delete_saved = (saves_credentials && replicate.is_some()).then(|| steps::delete_saved_credentials(to));
+        let delete_saved =
+            (saves_credentials && replicate.is_some()).then(|| steps::delete_saved_credentials(to));
         let name = &to.pod.name;
         let rejoin_note = unreplicated.map(|number| {
-            let rebuild = kubectl("stateful rebuild {} -n {}", &[&from, &self.request.workload.meta.namespace]);
+            let rebuild = kubectl(
+                "stateful rebuild {} -n {}",
+                &[&from, &self.request.workload.meta.namespace],
+            );
             format!(
-                "{from} restarts read-only with {} that {name} does not have, and cannot replicate before `{rebuild}`",
+                "{from} restarts read-only with {} that {name} does not have, and cannot replicate \
+                 before `{rebuild}`",
                 transactions(number)
             )
         });
-        let credentials_note =
-            || format!("the replication credentials of {name} are saved in its data directory until {from} rejoins");
-        let semi_sync_note = semi_sync_settings::failover_note(name, self.candidate, &self.siblings);
+        let credentials_note = || {
+            format!(
+                "the replication credentials of {name} are saved in its data directory until \
+                 {from} rejoins"
+            )
+        };
+        let semi_sync_note =
+            semi_sync_settings::failover_note(name, self.candidate, &self.siblings);
         let privileged_note = self.candidate.is_mariadb().then(|| {
-            format!("read_only does not apply to privileged users: if they reach {from} again, {name} does not get their writes")
+            format!(
+                "read_only does not apply to privileged users: if they reach {from} again, {name} \
+                 does not get their writes"
+            )
         });
         let events_note = self.candidate.events.as_ref().map(|events| {
-            format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
+            format!(
+                "enable the scheduled events on {name} afterwards, and disable them on {from}: \
+                 {events}"
+            )
         });
         Promotion {
-            summary: describe_data_loss(from, name, &loss) + &self.errant_warning().unwrap_or_default(),
-            notes: [rejoin_note, semi_sync_note, privileged_note, events_note].into_iter().flatten().collect(),
+            summary: describe_data_loss(from, name, &loss)
+                + &self.errant_warning().unwrap_or_default(),
+            notes: [rejoin_note, semi_sync_note, privileged_note, events_note]
+                .into_iter()
+                .flatten()
+                .collect(),
             interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
-            before: saves_credentials.then(|| steps::save_credentials(to, to, from)).into_iter().collect(),
+            before: saves_credentials
+                .then(|| steps::save_credentials(to, to, from))
+                .into_iter()
+                .collect(),
             promote: vec![steps::promote_without_primary(to, self.candidate, from)],
-            after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, self.candidate)).collect(),
+            after: self
+                .siblings
+                .iter()
+                .map(|(member, _)| steps::replicate_from(member, to, self.candidate))
+                .collect(),
             loss: Some(loss),
             limit_loss: self.limit_loss(),
             redirect: Redirect::AfterPromotion,
-            rejoin: Some(rejoin(from, to, self.candidate, replicate.into_iter().chain(delete_saved).collect())),
+            rejoin: Some(rejoin(
+                from,
+                to,
+                self.candidate,
+                replicate.into_iter().chain(delete_saved).collect(),
+            )),
             ..Promotion::default()
         }
     }
@@ -231,9 +317,15 @@ impl Failover<'_> {
     /// The size of transactions is not measured, so any limit allows none.
     fn limit_loss(&self) -> Option<Rejoin> {
         let (name, _) = self.candidate.logs.last()?.0.rsplit_once('.')?;
-        let operation =
-            if self.candidate.is_mariadb() { operations::LIMIT_DATA_LOSS_MARIADB } else { operations::LIMIT_DATA_LOSS };
-        let operation = operation.with(&[name, &self.candidate.received_and_executed_gtids()?.to_string()]);
+        let operation = if self.candidate.is_mariadb() {
+            operations::LIMIT_DATA_LOSS_MARIADB
+        } else {
+            operations::LIMIT_DATA_LOSS
+        };
+        let operation = operation.with(&[
+            name,
+            &self.candidate.received_and_executed_gtids()?.to_string(),
+        ]);
         Some(Rejoin::measuring(
             self.failed_primary.pod.as_str(),
             operation,
@@ -241,20 +333,38 @@ impl Failover<'_> {
         ))
     }
 
-    /// Names the transactions that were written directly to the candidate. Its promotion makes them part of the database.
+    /// Names the transactions that were written directly to the candidate. Its promotion makes them
+    /// part of the database.
     fn errant_warning(&self) -> Option<String> {
         let own = |sibling: &Server| {
-            let extra = self.candidate.executed_gtids()?.difference(&sibling.executed_gtids()?)?;
-            let own = extra.difference(&extra.clone().without_origin(self.candidate.uuid(), self.candidate.id));
-            [self.candidate.own_missing_from(sibling), own].into_iter().flatten().find(|gtids| !gtids.is_empty())
+            let extra = self
+                .candidate
+                .executed_gtids()?
+                .difference(&sibling.executed_gtids()?)?;
+            let own = extra.difference(
+                &extra
+                    .clone()
+                    .without_origin(self.candidate.uuid(), self.candidate.id),
+            );
+            [self.candidate.own_missing_from(sibling), own]
+                .into_iter()
+                .flatten()
+                .find(|gtids| !gtids.is_empty())
         };
         let errant = self.siblings.iter().find_map(|(_, sibling)| own(sibling))?;
-        Some(format!("; {} has ERRANT transactions ({errant}), which all members then get", self.candidate_name()))
+        Some(format!(
+            "; {} has ERRANT transactions ({errant}), which all members then get",
+            self.candidate_name()
+        ))
     }
 
-    /// Returns the unreplicated transactions of the failed primary, as far as they could be measured.
+    /// Returns the unreplicated transactions of the failed primary, as far as they could be
+    /// measured.
     fn data_loss(&self) -> DataLoss {
-        let number = match self.measured_loss(DATA_LOSS_PROBE).and_then(|text| self.count_missing(text)) {
+        let number = match self
+            .measured_loss(DATA_LOSS_PROBE)
+            .and_then(|text| self.count_missing(text))
+        {
             Ok(number) => number,
             Err(why) => return DataLoss::unknown(why),
         };
@@ -263,31 +373,47 @@ impl Failover<'_> {
         } else {
             Known::unknown(format!("{}, size not measured", transactions(number)))
         };
-        DataLoss { bytes, transactions: Known::Value(number), estimate: None }
+        DataLoss {
+            bytes,
+            transactions: Known::Value(number),
+            estimate: None,
+        }
     }
 
-    /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not have.
+    /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not
+    /// have.
     fn count_missing(&self, text: &str) -> Result<u64, String> {
         let line = |prefix: &str| {
             let found = text.lines().find_map(|line| line.strip_prefix(prefix));
             found.map(str::trim).ok_or_else(unexpected_output)
         };
         let (before, lost) = (line("before")?, line("lost")?);
-        let candidate_gtids =
-            self.candidate.received_and_executed_gtids().ok_or("the transactions of the candidate are unknown")?;
-        let before = self.candidate.parse_gtids(before).ok_or_else(unexpected_output)?;
-        if before.difference(&candidate_gtids).is_none_or(|missing| !missing.is_empty()) {
+        let candidate_gtids = self
+            .candidate
+            .received_and_executed_gtids()
+            .ok_or("the transactions of the candidate are unknown")?;
+        let before = self
+            .candidate
+            .parse_gtids(before)
+            .ok_or_else(unexpected_output)?;
+        if before
+            .difference(&candidate_gtids)
+            .is_none_or(|missing| !missing.is_empty())
+        {
             return Err(format!(
                 "{} is more than two binary log files behind the failed primary",
                 self.candidate_name()
             ));
         }
         // The candidate may have received more since the probe.
-        candidate_gtids.count_missing(lost).ok_or_else(unexpected_output)
+        candidate_gtids
+            .count_missing(lost)
+            .ok_or_else(unexpected_output)
     }
 }
 
-/// Plans the read-only restart of the failed primary `from` while `to` is the primary. The steps `after` make it replicate.
+/// Plans the read-only restart of the failed primary `from` while `to` is the primary. The steps
+/// `after` make it replicate.
 pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
     Rejoin {
         description: format!("configure {from} to start read-only, in a helper pod"),
@@ -295,7 +421,10 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<
         input: Some(steps::helper_input(to)),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
-        why: format!("{from} must not be writable while {} is the primary", to.pod.name),
+        why: format!(
+            "{from} must not be writable while {} is the primary",
+            to.pod.name
+        ),
         rejoined_when: vec![steps::fenced(from)],
         after,
     }
@@ -311,10 +440,18 @@ fn transactions(number: u64) -> String {
 
 fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
     match &loss.transactions {
-        Known::Value(0) => format!("failover from {from} without data loss: {to} has all of its transactions"),
-        Known::Value(number) => format!("failover discards data that exists only on {from}: {}", transactions(*number)),
+        Known::Value(0) => {
+            format!("failover from {from} without data loss: {to} has all of its transactions")
+        }
+        Known::Value(number) => format!(
+            "failover discards data that exists only on {from}: {}",
+            transactions(*number)
+        ),
         Known::Unknown(why) => {
-            format!("failover discards all transactions that exist only on {from}; their number is unknown ({why})")
+            format!(
+                "failover discards all transactions that exist only on {from}; their number is \
+                 unknown ({why})"
+            )
         }
     }
 }

@@ -9,10 +9,11 @@
 //! after    disconnect the clients of the old primary again, and compare its transactions; make the other replicas replicate from it
 //! ```
 //!
-//! The fast path needs `super_read_only`, which stops all users and survives a restart. It redirects clients, fences and promotes
-//! without probes in between.
+//! The fast path needs `super_read_only`, which stops all users and survives a restart. It
+//! redirects clients, fences and promotes without probes in between.
 //!
-//! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
+//! Group Replication needs one command on the candidate. A primary that does not respond needs a
+//! failover (`failover`).
 
 mod check;
 mod eligibility;
@@ -36,7 +37,10 @@ pub(super) use repair::repair;
 
 /// Whether Group Replication elects the primary.
 pub(super) fn is_group(answers: &ProbeAnswers<'_>) -> bool {
-    answers.parse(Server::read).servers().any(Server::is_group_member)
+    answers
+        .parse(Server::read)
+        .servers()
+        .any(Server::is_group_member)
 }
 
 type Switchover<'a> = replication::Switchover<'a, Server>;
@@ -52,7 +56,11 @@ impl Replication for Server {
         if switchover.request.exchange.is_some() {
             return exchange::switchover(switchover);
         }
-        let plan = if switchover.can_use_fast_path() { Switchover::fast_path } else { Switchover::safe_path };
+        let plan = if switchover.can_use_fast_path() {
+            Switchover::fast_path
+        } else {
+            Switchover::safe_path
+        };
         Promotion::unless_refused(eligibility::objections(switchover), || plan(switchover))
     }
 
@@ -71,20 +79,30 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 impl Switchover<'_> {
-    /// Semi-synchronous commits would wait for the old primary, so its replication must be verified before the promotion.
+    /// Semi-synchronous commits would wait for the old primary, so its replication must be verified
+    /// before the promotion.
     fn can_use_fast_path(&self) -> bool {
         self.request.path != SwitchoverPath::Safe
             && self.candidate.is_on("super_read_only")
             && self.primary.is_on("persisted_globals_load")
-            && [self.primary, self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
+            && [self.primary, self.candidate]
+                .iter()
+                .all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 
     fn fast_path(&self) -> Promotion {
-        let promote = Step { requires: Vec::new(), ..steps::promote(self) };
+        let promote = Step {
+            requires: Vec::new(),
+            ..steps::promote(self)
+        };
         Promotion {
             summary: "no data loss; writes pause for about a second".to_owned(),
             fence: Vec::new(),
-            promote: vec![steps::fence_and_catch_up(self), steps::demote(self), promote],
+            promote: vec![
+                steps::fence_and_catch_up(self),
+                steps::demote(self),
+                promote,
+            ],
             redirect: Redirect::BeforePromotion,
             ..self.safe_path()
         }
@@ -92,8 +110,10 @@ impl Switchover<'_> {
 
     fn safe_path(&self) -> Promotion {
         Promotion {
-            summary: "no data loss; writes pause for a few seconds while the candidate applies the last transactions"
-                .to_owned(),
+            summary:
+                "no data loss; writes pause for a few seconds while the candidate applies the last \
+                 transactions"
+                    .to_owned(),
             notes: eligibility::notes(self),
             before: vec![steps::test_connection(self)],
             fence: [steps::fence(self), steps::catch_up(self)]

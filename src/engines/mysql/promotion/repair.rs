@@ -9,8 +9,12 @@ use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule, Verdict};
 use crate::plan::Step;
 
-/// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
-pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+/// Returns the steps that are missing; `None` if a member does not respond, and for Group
+/// Replication.
+pub(in crate::engines::mysql) fn repair(
+    answers: &ProbeAnswers<'_>,
+    request: &RepairRequest<'_>,
+) -> Option<Promotion> {
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
     let probed_pods = answers.parse(Server::read);
     let (primary, replicas) = request.read_all(&probed_pods)?;
@@ -21,19 +25,32 @@ pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Re
     let mut repair = Promotion::default();
     if !primary.is_writable || !primary.channels.is_empty() {
         for (member, server) in all() {
-            let sources = server.channels.iter().map(|channel| source_of(&probed_pods, channel));
-            repair
-                .objections
-                .extend(sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))));
+            let sources = server
+                .channels
+                .iter()
+                .map(|channel| source_of(&probed_pods, channel));
+            repair.objections.extend(
+                sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))),
+            );
         }
-        if let Verdict::Fails(Objection { measured: why, .. }) = has_all_transactions(name, None, primary, &probed_pods)
+        if let Verdict::Fails(Objection { measured: why, .. }) =
+            has_all_transactions(name, None, primary, &probed_pods)
         {
-            repair.objections.push(Rule::Lag.permanent(why).limit("the member with all transactions must be promoted"));
+            repair.objections.push(
+                Rule::Lag
+                    .permanent(why)
+                    .limit("the member with all transactions must be promoted"),
+            );
         }
         repair.objections.extend(check_filters(to, primary));
-        let complete = PromotionCheck::AllTransactions.of(name, format!("{name} has the transactions of all members"));
-        let requires =
-            request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
+        let complete = PromotionCheck::AllTransactions
+            .of(name, format!("{name} has the transactions of all members"));
+        let requires = request
+            .replicas
+            .iter()
+            .map(|member| steps::fenced(&member.pod.name))
+            .chain([complete])
+            .collect();
         repair.promote.push(Step {
             requires,
             ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
@@ -41,52 +58,94 @@ pub(in crate::engines::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Re
     } else if request.has_leftovers && primary.is_mariadb() {
         repair.after.push(steps::unfence(to));
     }
-    let with_credentials = replicas.iter().find(|(_, server)| server.channels.len() == 1);
+    let with_credentials = replicas
+        .iter()
+        .find(|(_, server)| server.channels.len() == 1);
     for (member, server) in &replicas {
         let replica = &member.pod.name;
         let refuse = |measured: String| {
-            Rule::Replicating.permanent(measured).limit("every replica must be read-only, with one source")
+            Rule::Replicating
+                .permanent(measured)
+                .limit("every replica must be read-only, with one source")
         };
         match (server.channels.as_slice(), with_credentials) {
             _ if server.is_writable => {
-                repair.objections.push(refuse(format!("{replica} is writable: read_only is off")));
-            }
-            ([channel], _)
-                if source_of(&probed_pods, channel) == name && channel.is_applying() && !request.has_leftovers => {}
-            ([_], _) => {
                 repair
                     .objections
-                    .extend(check_no_errant_transactions(member, server, primary).filter(|_| primary.is_writable));
-                repair.after.push(steps::replicate_from(member, to, primary));
+                    .push(refuse(format!("{replica} is writable: read_only is off")));
             }
-            ([], _) if primary.is_writable && server.difference(primary).is_some_and(|own| !own.is_empty()) => {
+            ([channel], _)
+                if source_of(&probed_pods, channel) == name
+                    && channel.is_applying()
+                    && !request.has_leftovers => {}
+            ([_], _) => {
+                repair.objections.extend(
+                    check_no_errant_transactions(member, server, primary)
+                        .filter(|_| primary.is_writable),
+                );
+                repair
+                    .after
+                    .push(steps::replicate_from(member, to, primary));
+            }
+            ([], _)
+                if primary.is_writable
+                    && server
+                        .difference(primary)
+                        .is_some_and(|own| !own.is_empty()) =>
+            {
                 repair.notes.push(format!(
-                    "{replica} stays detached until its `rebuild`: it has transactions that {name} does not have"
+                    "{replica} stays detached until its `rebuild`: it has transactions that {name} \
+                     does not have"
                 ));
             }
             // An abandoned switchover may have left clients and the read-only default there.
             ([], Some((other, _))) => {
-                repair.after.extend([steps::attach(member, other, to, primary), steps::disconnect_clients(member)]);
+                repair.after.extend([
+                    steps::attach(member, other, to, primary),
+                    steps::disconnect_clients(member),
+                ]);
             }
-            (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
+            (channels, _) => repair
+                .objections
+                .push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    repair.rejoin = request.fenced.map(|fenced| rejoin(fenced, to, primary, with_credentials.map(|(other, _)| *other)));
-    repair.interim_notes.extend(request.fenced.map(|FailedPrimary { pod, .. }| {
-        format!(
-            "{pod} cannot discard transactions: if it has unreplicated ones, it stays read-only until its `rebuild`"
+    repair.rejoin = request.fenced.map(|fenced| {
+        rejoin(
+            fenced,
+            to,
+            primary,
+            with_credentials.map(|(other, _)| *other),
         )
-    }));
+    });
+    repair
+        .interim_notes
+        .extend(request.fenced.map(|FailedPrimary { pod, .. }| {
+            format!(
+                "{pod} cannot discard transactions: if it has unreplicated ones, it stays \
+                 read-only until its `rebuild`"
+            )
+        }));
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }
     Some(repair)
 }
 
-/// Lets a fenced member rejoin with the credentials of `replica`. Without one, the failover has saved them on the new primary.
-fn rejoin(fenced: &FailedPrimary, to: &MemberServer, primary: &Server, replica: Option<&MemberServer>) -> Rejoin {
+/// Lets a fenced member rejoin with the credentials of `replica`. Without one, the failover has
+/// saved them on the new primary.
+fn rejoin(
+    fenced: &FailedPrimary,
+    to: &MemberServer,
+    primary: &Server,
+    replica: Option<&MemberServer>,
+) -> Rejoin {
     let credentials = replica.map_or_else(|| steps::saved_credentials(to), steps::credentials);
     let replicate = steps::rejoin(fenced, credentials, to, primary);
-    let after = [replicate].into_iter().chain(replica.is_none().then(|| steps::delete_saved_credentials(to)));
+    let after = [replicate].into_iter().chain(
+        replica
+            .is_none()
+            .then(|| steps::delete_saved_credentials(to)),
+    );
     failover::rejoin(fenced.pod.as_str(), to, primary, after.collect())
 }

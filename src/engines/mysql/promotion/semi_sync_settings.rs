@@ -1,5 +1,5 @@
-//! Semi-synchronous replication in a switchover: it stays enabled on the new primary, and enough replicas must acknowledge,
-//! or commits would block.
+//! Semi-synchronous replication in a switchover: it stays enabled on the new primary, and enough
+//! replicas must acknowledge, or commits would block.
 
 use super::Switchover;
 use crate::engine::MemberServer;
@@ -10,41 +10,65 @@ use crate::model::{Objection, Rule};
 /// Boolean system variables, each with its new value.
 pub(super) type Flags = Vec<(&'static str, bool)>;
 
-/// Whether semi-synchronous replication is enabled on the primary, even if it has fallen back to asynchronous.
+/// Whether semi-synchronous replication is enabled on the primary, even if it has fallen back to
+/// asynchronous.
 pub(super) fn is_enabled(switchover: &Switchover<'_>) -> bool {
     semi_sync::is_on(semi_sync::source_flag(switchover.primary))
 }
 
-/// Returns how many acknowledgements a commit on the candidate needs, and how many replicas would send one.
+/// Returns how many acknowledgements a commit on the candidate needs, and how many replicas would
+/// send one.
 fn ack_counts(switchover: &Switchover<'_>) -> (u32, u32) {
     let old_primary_acks = u32::from(semi_sync::replica_flag(switchover.primary).is_some());
-    (semi_sync::required_acks(switchover.candidate), old_primary_acks + count_semi_sync_replicas(&switchover.siblings))
+    (
+        semi_sync::required_acks(switchover.candidate),
+        old_primary_acks + count_semi_sync_replicas(&switchover.siblings),
+    )
 }
 
 fn count_semi_sync_replicas(siblings: &[(&MemberServer, &Server)]) -> u32 {
-    siblings.iter().map(|(_, server)| u32::from(semi_sync::is_on(semi_sync::replica_flag(server)))).sum()
+    siblings
+        .iter()
+        .map(|(_, server)| u32::from(semi_sync::is_on(semi_sync::replica_flag(server))))
+        .sum()
 }
 
 /// Returns the reasons why commits on the candidate would block, or would not be semi-synchronous.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
+    let (from, to) = (
+        &switchover.from.pod.name,
+        &switchover.request.candidate.pod.name,
+    );
     let source = semi_sync::source_flag(switchover.candidate);
     if !is_enabled(switchover) && !semi_sync::is_on(source) {
         return Vec::new();
     }
     let mut objections = Vec::new();
     if source.is_none() {
-        let measured = format!("{to} has no rpl_semi_sync_source_enabled: the plugin is not installed");
-        let rule = format!("semi-synchronous replication is enabled on {from} and must stay enabled");
+        let measured =
+            format!("{to} has no rpl_semi_sync_source_enabled: the plugin is not installed");
+        let rule =
+            format!("semi-synchronous replication is enabled on {from} and must stay enabled");
         objections.push(
-            Rule::Settings.permanent(measured).limit(rule).hint("install it as on the primary (`INSTALL PLUGIN`)"),
+            Rule::Settings
+                .permanent(measured)
+                .limit(rule)
+                .hint("install it as on the primary (`INSTALL PLUGIN`)"),
         );
     }
     let (required, available) = ack_counts(switchover);
     if available < required {
-        let measured = format!("{available} of {required} required replicas would acknowledge commits of {to}");
-        let hint = "set rpl_semi_sync_replica_enabled on the replicas, or require fewer acknowledgements";
-        objections.push(Rule::Settings.permanent(measured).limit("commits must not block").hint(hint));
+        let measured = format!(
+            "{available} of {required} required replicas would acknowledge commits of {to}"
+        );
+        let hint =
+            "set rpl_semi_sync_replica_enabled on the replicas, or require fewer acknowledgements";
+        objections.push(
+            Rule::Settings
+                .permanent(measured)
+                .limit("commits must not block")
+                .hint(hint),
+        );
     }
     objections
 }
@@ -53,69 +77,116 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn note(switchover: &Switchover<'_>) -> Option<String> {
     let (required, available) = ack_counts(switchover);
     let to = &switchover.request.candidate.pod.name;
-    let description = || format!("commits on {to} wait for {required} of {available} replicas (semi-synchronous)");
+    let description = || {
+        format!("commits on {to} wait for {required} of {available} replicas (semi-synchronous)")
+    };
     is_enabled(switchover).then(description)
 }
 
 /// Returns the variable to enable on the candidate, if it is off and has to be on.
 pub(super) fn candidate_flag(switchover: &Switchover<'_>) -> Option<Flag> {
-    semi_sync::source_flag(switchover.candidate).filter(|flag| is_enabled(switchover) && !flag.is_on)
+    semi_sync::source_flag(switchover.candidate)
+        .filter(|flag| is_enabled(switchover) && !flag.is_on)
 }
 
-/// Returns the variables to change on the old primary. The replica side is enabled, and the source side is set as on the
-/// candidate. With the source side enabled, a replica can block while it waits for acknowledgements that no server sends.
+/// Returns the variables to change on the old primary. The replica side is enabled, and the source
+/// side is set as on the candidate. With the source side enabled, a replica can block while it
+/// waits for acknowledgements that no server sends.
 pub(super) fn old_primary_flags(switchover: &Switchover<'_>) -> Flags {
     if !is_enabled(switchover) {
         return Vec::new();
     }
     let source = semi_sync::is_on(semi_sync::source_flag(switchover.candidate));
-    let after =
-        [(semi_sync::replica_flag(switchover.primary), true), (semi_sync::source_flag(switchover.primary), source)];
+    let after = [
+        (semi_sync::replica_flag(switchover.primary), true),
+        (semi_sync::source_flag(switchover.primary), source),
+    ];
     after
         .into_iter()
-        .filter_map(|(flag, is_on)| flag.filter(|flag| flag.is_on != is_on).map(|flag| (flag.name, is_on)))
+        .filter_map(|(flag, is_on)| {
+            flag.filter(|flag| flag.is_on != is_on)
+                .map(|flag| (flag.name, is_on))
+        })
         .collect()
 }
 
-/// Returns how many replicas must acknowledge commits of the new primary; `None` without semi-synchronous replication.
+/// Returns how many replicas must acknowledge commits of the new primary; `None` without
+/// semi-synchronous replication.
 pub(super) fn required_acks(switchover: &Switchover<'_>) -> Option<u32> {
     is_enabled(switchover).then(|| semi_sync::required_acks(switchover.candidate))
 }
 
-/// Returns the settings for a failed primary. They are copied from the candidate, because the failed primary cannot be queried.
+/// Returns the settings for a failed primary. They are copied from the candidate, because the
+/// failed primary cannot be queried.
 pub(super) fn failed_primary_flags(candidate: &Server) -> Flags {
     let replica = semi_sync::replica_flag(candidate).filter(|flag| flag.is_on);
-    let both = replica.map(|_| [replica, semi_sync::source_flag(candidate)]).into_iter().flatten().flatten();
+    let both = replica
+        .map(|_| [replica, semi_sync::source_flag(candidate)])
+        .into_iter()
+        .flatten()
+        .flatten();
     both.map(|flag| (flag.name, flag.is_on)).collect()
 }
 
 /// Describes semi-synchronous replication after a failover; `None` if it is not in use.
-pub(super) fn failover_note(to: &str, candidate: &Server, siblings: &[(&MemberServer, &Server)]) -> Option<String> {
-    let (source, replica) = (semi_sync::source_flag(candidate), semi_sync::replica_flag(candidate));
-    let (required, available) = (semi_sync::required_acks(candidate), count_semi_sync_replicas(siblings));
+pub(super) fn failover_note(
+    to: &str,
+    candidate: &Server,
+    siblings: &[(&MemberServer, &Server)],
+) -> Option<String> {
+    let (source, replica) = (
+        semi_sync::source_flag(candidate),
+        semi_sync::replica_flag(candidate),
+    );
+    let (required, available) = (
+        semi_sync::required_acks(candidate),
+        count_semi_sync_replicas(siblings),
+    );
     if !semi_sync::is_on(source) {
-        let description = format!("commits on {to} do not wait for replicas, even if they did on the old primary");
-        return semi_sync::is_on(replica)
-            .then(|| source.map_or(description.clone(), |flag| format!("{description} ({} is off)", flag.name)));
+        let description = format!(
+            "commits on {to} do not wait for replicas, even if they did on the old primary"
+        );
+        return semi_sync::is_on(replica).then(|| {
+            source.map_or(description.clone(), |flag| {
+                format!("{description} ({} is off)", flag.name)
+            })
+        });
     }
-    let note = format!("commits on {to} are semi-synchronous (replicas required: {required}, available: {available})");
+    let note = format!(
+        "commits on {to} are semi-synchronous (replicas required: {required}, available: \
+         {available})"
+    );
     if available >= required {
         return Some(note);
     }
-    let timeout =
-        semi_sync::timeout_ms(candidate).map_or("the configured timeout".to_owned(), |ms| format!("{} s", ms / 1000));
-    Some(format!("{note}: commits block for {timeout} unless the old primary returns first"))
+    let timeout = semi_sync::timeout_ms(candidate)
+        .map_or("the configured timeout".to_owned(), |ms| {
+            format!("{} s", ms / 1000)
+        });
+    Some(format!(
+        "{note}: commits block for {timeout} unless the old primary returns first"
+    ))
 }
 
 /// Builds the arguments of a script that sets variables.
 pub(super) fn to_args(flags: &[(&'static str, bool)]) -> Vec<&'static str> {
-    flags.iter().flat_map(|(name, is_on)| [*name, on_off(*is_on)]).collect()
+    flags
+        .iter()
+        .flat_map(|(name, is_on)| [*name, on_off(*is_on)])
+        .collect()
 }
 
 /// Describes variables that a step sets, to be appended to its text.
 pub(super) fn describe(flags: &[(&'static str, bool)]) -> String {
-    let each: Vec<String> = flags.iter().map(|(name, is_on)| format!("{name} = {}", on_off(*is_on))).collect();
-    if each.is_empty() { String::new() } else { format!(", with {}", each.join(" and ")) }
+    let each: Vec<String> = flags
+        .iter()
+        .map(|(name, is_on)| format!("{name} = {}", on_off(*is_on)))
+        .collect();
+    if each.is_empty() {
+        String::new()
+    } else {
+        format!(", with {}", each.join(" and "))
+    }
 }
 
 fn on_off(is_on: bool) -> &'static str {

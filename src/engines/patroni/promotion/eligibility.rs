@@ -11,25 +11,46 @@ pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> 
     objections.extend(check_none_scheduled(cluster));
     objections.extend(check_leader(switchover, cluster));
     objections.extend(check_all_streaming(switchover, cluster));
-    objections.extend(check_promotable(cluster.member(switchover.listed_candidate()), switchover.listed_candidate()));
-    objections.extend(check_replay_active(switchover.answers.topology, &switchover.request.candidate.name()));
+    objections.extend(check_promotable(
+        cluster.member(switchover.listed_candidate()),
+        switchover.listed_candidate(),
+    ));
+    objections.extend(check_replay_active(
+        switchover.answers.topology,
+        &switchover.request.candidate.name(),
+    ));
     objections.extend(check_sync_standby(switchover, cluster));
     objections
 }
 
 fn check_not_paused(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
-    let paused = cluster.pause == Some(true) || switchover.members().any(|(_, api_state)| api_state.is_paused());
+    let paused = cluster.pause == Some(true)
+        || switchover
+            .members()
+            .any(|(_, api_state)| api_state.is_paused());
     let rule = "Patroni must not be paused during a switchover";
     let hint = "run `patronictl resume` first";
-    paused.then(|| Rule::Manager.permanent("Patroni is paused").limit(rule).hint(hint)).into_iter().collect()
+    paused
+        .then(|| {
+            Rule::Manager
+                .permanent("Patroni is paused")
+                .limit(rule)
+                .hint(hint)
+        })
+        .into_iter()
+        .collect()
 }
 
 /// A new request would replace a scheduled switchover.
 pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
     cluster.scheduled_switchover.as_ref().map(|plan| {
-        let text_or =
-            |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
-        let (to, at) = (text_or(&plan.to, "any member"), text_or(&plan.at, "an unknown time"));
+        let text_or = |text: &Option<String>, missing: &str| {
+            text.as_deref().map_or_else(|| missing.to_owned(), one_line)
+        };
+        let (to, at) = (
+            text_or(&plan.to, "any member"),
+            text_or(&plan.at, "an unknown time"),
+        );
         let measured = format!("a Patroni switchover to {to} is scheduled for {at}");
         Rule::Manager
             .permanent(measured)
@@ -40,8 +61,12 @@ pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
 
 /// The leader in the DCS is the server that accepts writes.
 fn check_leader(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
-    let leaders: Vec<&str> =
-        cluster.members.iter().filter(|one| one.is_leader()).map(|one| one.name.as_str()).collect();
+    let leaders: Vec<&str> = cluster
+        .members
+        .iter()
+        .filter(|one| one.is_leader())
+        .map(|one| one.name.as_str())
+        .collect();
     let measured = match leaders.as_slice() {
         [one] if *one == switchover.listed_leader() => return Vec::new(),
         [] => "Patroni has no leader".to_owned(),
@@ -53,46 +78,72 @@ fn check_leader(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objec
             )
         }
     };
-    vec![Rule::PrimaryKept.transient(measured).limit("the leader must be the server that accepts writes")]
+    vec![
+        Rule::PrimaryKept
+            .transient(measured)
+            .limit("the leader must be the server that accepts writes"),
+    ]
 }
 
 /// All members stream, on the leader's timeline.
 fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
     let mut objections = Vec::new();
-    let leader_timeline = cluster.member(switchover.listed_leader()).and_then(|listed| listed.timeline);
+    let leader_timeline = cluster
+        .member(switchover.listed_leader())
+        .and_then(|listed| listed.timeline);
     for listed in cluster.members.iter().filter(|listed| !listed.is_leader()) {
         let name = one_line(&listed.name);
         if !listed.is_streaming() {
-            let state = listed.state.as_deref().map_or_else(|| "in an unknown state".to_owned(), one_line);
+            let state = listed
+                .state
+                .as_deref()
+                .map_or_else(|| "in an unknown state".to_owned(), one_line);
             objections.push(
                 Rule::NotReady
                     .transient(format!("{name} is {state}"))
                     .limit("all members must stream before a switchover"),
             );
         } else if leader_timeline.is_none() || listed.timeline != leader_timeline {
-            let describe =
-                |timeline: Option<u32>| timeline.map_or_else(|| "unknown".to_owned(), |timeline| timeline.to_string());
+            let describe = |timeline: Option<u32>| {
+                timeline.map_or_else(|| "unknown".to_owned(), |timeline| timeline.to_string())
+            };
             let measured = format!(
                 "{name} is on timeline {}, the leader on {}",
                 describe(listed.timeline),
                 describe(leader_timeline)
             );
-            objections.push(Rule::History.transient(measured).limit("all members must be on the leader's timeline"));
+            objections.push(
+                Rule::History
+                    .transient(measured)
+                    .limit("all members must be on the leader's timeline"),
+            );
         }
     }
     objections
 }
 
 /// Patroni lists the candidate, and may promote it.
-pub(super) fn check_promotable(listed: Option<&ClusterMember>, candidate: &str) -> Option<Objection> {
+pub(super) fn check_promotable(
+    listed: Option<&ClusterMember>,
+    candidate: &str,
+) -> Option<Objection> {
     match listed {
         None => {
             let measured = format!("Patroni does not list {candidate}");
-            Some(Rule::Manager.transient(measured).limit("Patroni promotes only members of its cluster"))
+            Some(
+                Rule::Manager
+                    .transient(measured)
+                    .limit("Patroni promotes only members of its cluster"),
+            )
         }
         Some(listed) if listed.is_nofailover() => {
             let measured = format!("{candidate} has the tag nofailover, or failover_priority 0");
-            Some(Rule::Manager.permanent(measured).limit("Patroni never promotes such a member").hint("remove the tag"))
+            Some(
+                Rule::Manager
+                    .permanent(measured)
+                    .limit("Patroni never promotes such a member")
+                    .hint("remove the tag"),
+            )
         }
         Some(_) => None,
     }
@@ -100,23 +151,41 @@ pub(super) fn check_promotable(listed: Option<&ClusterMember>, candidate: &str) 
 
 /// WAL replay is not paused on the candidate.
 pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<Objection> {
-    topology.member(pod).is_some_and(|member| member.replay_paused).then(|| {
-        let measured = format!("WAL replay is paused on {pod}");
-        let rule = "the candidate must replay all WAL first";
-        Rule::Replicating.permanent(measured).limit(rule).hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
-    })
+    topology
+        .member(pod)
+        .is_some_and(|member| member.replay_paused)
+        .then(|| {
+            let measured = format!("WAL replay is paused on {pod}");
+            let rule = "the candidate must replay all WAL first";
+            Rule::Replicating
+                .permanent(measured)
+                .limit(rule)
+                .hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
+        })
 }
 
 /// In synchronous mode, the candidate is the synchronous standby.
 fn check_sync_standby(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
-    let sync_standbys = cluster.members.iter().filter(|one| one.role.as_deref() == Some("sync_standby"));
+    let sync_standbys = cluster
+        .members
+        .iter()
+        .filter(|one| one.role.as_deref() == Some("sync_standby"));
     let names: Vec<&str> = sync_standbys.map(|one| one.name.as_str()).collect();
     let pod = PodName(switchover.request.candidate.pod.name.clone());
-    let by_server = switchover.answers.topology.member(&pod).and_then(|member| member.sync) == Some(SyncState::Sync);
+    let by_server = switchover
+        .answers
+        .topology
+        .member(&pod)
+        .and_then(|member| member.sync)
+        == Some(SyncState::Sync);
     if names.is_empty() || names.contains(&switchover.listed_candidate()) || by_server {
         return Vec::new();
     }
-    let measured = format!("commits wait for {}, not for {}", names.join(", "), switchover.listed_candidate());
+    let measured = format!(
+        "commits wait for {}, not for {}",
+        names.join(", "),
+        switchover.listed_candidate()
+    );
     vec![
         Rule::Manager
             .permanent(measured)

@@ -1,5 +1,5 @@
-//! A failover by Patroni, requested through its REST API: for a leader that does not respond and that Patroni does not replace
-//! automatically, because it is paused or finds no suitable member.
+//! A failover by Patroni, requested through its REST API: for a leader that does not respond and
+//! that Patroni does not replace automatically, because it is paused or finds no suitable member.
 //!
 //! ```text
 //! before   an empty request tests whether Patroni accepts requests from inside the candidate's container
@@ -8,7 +8,8 @@
 //! after    all available members stream from the new leader
 //! ```
 //!
-//! The old leader's pod may restart immediately: Patroni promotes its server only if it holds the lock, and rewinds it otherwise.
+//! The old leader's pod may restart immediately: Patroni promotes its server only if it holds the
+//! lock, and rewinds it otherwise.
 
 use super::{Failover, eligibility, no_dcs, steps};
 use crate::engine::answer::one_line;
@@ -19,19 +20,35 @@ use crate::model::{Objection, Rule};
 use crate::phrase::bytes;
 
 impl Failover<'_> {
-    /// Plans the failover to a standby. Patroni does not report the exact positions of the WAL, so they come from PostgreSQL.
+    /// Plans the failover to a standby. Patroni does not report the exact positions of the WAL, so
+    /// they come from PostgreSQL.
     pub(super) fn plan(&self) -> Result<Promotion, Objection> {
         let cluster = self.candidate.cluster.as_ref().ok_or_else(|| {
-            no_dcs(format!("Patroni on {} cannot reach its DCS", self.candidate_name())).hint("restore the DCS first")
+            no_dcs(format!(
+                "Patroni on {} cannot reach its DCS",
+                self.candidate_name()
+            ))
+            .hint("restore the DCS first")
         })?;
         let probed_pods = postgres::read_pods(self.answers.pods, self.answers.outputs);
-        let servers = postgres::Failover::read(self.answers, self.request, &probed_pods, self.failed_primary)?;
+        let servers = postgres::Failover::read(
+            self.answers,
+            self.request,
+            &probed_pods,
+            self.failed_primary,
+        )?;
         let mut objections = self.objections(cluster);
-        objections.extend(eligibility::check_replay_active(self.answers.topology, &self.request.candidate.name()));
+        objections.extend(eligibility::check_replay_active(
+            self.answers.topology,
+            &self.request.candidate.name(),
+        ));
         objections.extend(servers.check_most_advanced());
         objections.extend(servers.check_disconnected());
         Ok(Promotion::unless_refused(objections, || {
-            self.promotion(DataLoss { estimate: self.loss_estimate(cluster), ..servers.data_loss() })
+            self.promotion(DataLoss {
+                estimate: self.loss_estimate(cluster),
+                ..servers.data_loss()
+            })
         }))
     }
 
@@ -47,8 +64,10 @@ impl Failover<'_> {
     fn objections(&self, cluster: &ClusterView) -> Vec<Objection> {
         let mut objections = Vec::from_iter(eligibility::check_none_scheduled(cluster));
         objections.extend(self.check_lock_expired(cluster));
-        objections
-            .extend(eligibility::check_promotable(cluster.member(self.listed_candidate()), self.listed_candidate()));
+        objections.extend(eligibility::check_promotable(
+            cluster.member(self.listed_candidate()),
+            self.listed_candidate(),
+        ));
         objections
     }
 
@@ -60,16 +79,21 @@ impl Failover<'_> {
         let hint = if self.is_paused() {
             "wait until it has expired"
         } else {
-            "wait until it has expired: Patroni then promotes another member itself, if it finds a suitable one"
+            "wait until it has expired: Patroni then promotes another member itself, if it finds a \
+             suitable one"
         };
         Some(Rule::PrimaryKept.transient(measured).limit(rule).hint(hint))
     }
 
-    /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's position periodically.
+    /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's
+    /// position periodically.
     fn loss_estimate(&self, cluster: &ClusterView) -> Option<String> {
         let member = cluster.member(self.listed_candidate())?;
         let behind = match member.lag.as_ref()?.as_u64()? {
-            0 => format!("{} has all WAL that Patroni last recorded", self.listed_candidate()),
+            0 => format!(
+                "{} has all WAL that Patroni last recorded",
+                self.listed_candidate()
+            ),
             lag => format!(
                 "{} lacks at least {} of the WAL that Patroni last recorded",
                 self.listed_candidate(),
@@ -77,22 +101,30 @@ impl Failover<'_> {
             ),
         };
         let is_sync = matches!(member.role.as_deref(), Some("sync_standby"));
-        Some(if is_sync { format!("{behind}; it was the synchronous standby") } else { behind })
+        Some(if is_sync {
+            format!("{behind}; it was the synchronous standby")
+        } else {
+            behind
+        })
     }
 
     fn promotion(&self, loss: DataLoss) -> Promotion {
-        let (from, to) = (self.failed_primary.pod.as_str(), &self.request.candidate.pod.name);
+        let (from, to) = (
+            self.failed_primary.pod.as_str(),
+            &self.request.candidate.pod.name,
+        );
         let summary = describe_data_loss(from, to, &loss);
         let mut notes = vec![
             "Patroni updates its Services and pod labels itself".to_owned(),
             format!(
-                "the leader lock keeps {from} from returning as a second leader: Patroni rewinds it (use_pg_rewind); if it \
-                 cannot, re-clone it with `patronictl reinit`"
+                "the leader lock keeps {from} from returning as a second leader: Patroni rewinds \
+                 it (use_pg_rewind); if it cannot, re-clone it with `patronictl reinit`"
             ),
         ];
         if self.is_paused() {
             notes.push(format!(
-                "Patroni remains paused: until `patronictl resume`, it neither restarts {from} nor fails over from {to}"
+                "Patroni remains paused: until `patronictl resume`, it neither restarts {from} nor \
+                 fails over from {to}"
             ));
         }
         Promotion {
@@ -107,10 +139,17 @@ impl Failover<'_> {
         }
     }
 
-    /// Lists the members that must stream from the new leader: also the old one, if Patroni can restart it.
+    /// Lists the members that must stream from the new leader: also the old one, if Patroni can
+    /// restart it.
     pub(super) fn future_replicas(&self) -> Vec<&str> {
-        let siblings = self.request.siblings.iter().map(|member: &MemberServer| member.pod.name.as_str());
-        siblings.chain(self.rejoins().then_some(self.failed_primary.pod.as_str())).collect()
+        let siblings = self
+            .request
+            .siblings
+            .iter()
+            .map(|member: &MemberServer| member.pod.name.as_str());
+        siblings
+            .chain(self.rejoins().then_some(self.failed_primary.pod.as_str()))
+            .collect()
     }
 
     pub(super) fn rejoins(&self) -> bool {

@@ -6,10 +6,11 @@
 //! after    all other members stream from the new leader
 //! ```
 //!
-//! Patroni shuts down PostgreSQL on the leader, and releases the leader key. None of that is done here, and Patroni cannot
-//! cancel it.
+//! Patroni shuts down PostgreSQL on the leader, and releases the leader key. None of that is done
+//! here, and Patroni cannot cancel it.
 //!
-//! `failover` is for a leader that does not respond and that Patroni does not replace automatically.
+//! `failover` is for a leader that does not respond and that Patroni does not replace
+//! automatically.
 
 mod eligibility;
 mod failover;
@@ -33,8 +34,10 @@ impl Replication for ApiState {
 
     fn switchover(switchover: &Switchover<'_>) -> Promotion {
         let Some(cluster) = &switchover.primary.cluster else {
-            let measured =
-                format!("Patroni on {} lists no members: its DCS does not respond", switchover.from.pod.name);
+            let measured = format!(
+                "Patroni on {} lists no members: its DCS does not respond",
+                switchover.from.pod.name
+            );
             return Promotion::refused(vec![no_dcs(measured)]);
         };
         let mut objections = eligibility::objections(switchover, cluster);
@@ -43,7 +46,9 @@ impl Replication for ApiState {
     }
 
     fn failover(failover: &Failover<'_>) -> Promotion {
-        failover.plan().unwrap_or_else(|objection| Promotion::refused(vec![objection]))
+        failover
+            .plan()
+            .unwrap_or_else(|objection| Promotion::refused(vec![objection]))
     }
 
     fn reporter(pod: &str) -> String {
@@ -57,7 +62,9 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 fn no_dcs(measured: String) -> Objection {
-    Rule::NotRead.unknown(measured).limit("the DCS must respond: it stores the leader")
+    Rule::NotRead
+        .unknown(measured)
+        .limit("the DCS must respond: it stores the leader")
 }
 
 impl Switchover<'_> {
@@ -68,15 +75,17 @@ impl Switchover<'_> {
 
     /// The candidate's name in Patroni.
     fn listed_candidate(&self) -> &str {
-        self.candidate.name().unwrap_or(&self.request.candidate.pod.name)
+        self.candidate
+            .name()
+            .unwrap_or(&self.request.candidate.pod.name)
     }
 
     fn promotion(&self) -> Promotion {
         let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
         Promotion {
             summary: format!(
-                "no data loss unless {to} loses its connection meanwhile; writes pause for a few seconds: Patroni shuts down \
-                 PostgreSQL on {from}, and promotes {to}"
+                "no data loss unless {to} loses its connection meanwhile; writes pause for a few \
+                 seconds: Patroni shuts down PostgreSQL on {from}, and promotes {to}"
             ),
             notes: vec!["Patroni updates its Services and pod labels itself".to_owned()],
             before: vec![steps::test_api_access(self.from)],

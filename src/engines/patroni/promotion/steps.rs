@@ -28,20 +28,27 @@ fn is_leader(member: &MemberServer) -> Check {
 }
 
 fn streams_from(pod: &str, leader: &MemberServer) -> Check {
-    PromotionCheck::StreamsFrom { leader: leader.pod.name.clone() }
-        .of(pod, format!("{pod} streams from {}", name(leader)))
+    PromotionCheck::StreamsFrom {
+        leader: leader.pod.name.clone(),
+    }
+    .of(pod, format!("{pod} streams from {}", name(leader)))
 }
 
 /// Tests whether Patroni accepts requests, before anything depends on it.
 pub(super) fn test_api_access(member: &MemberServer) -> Step {
-    let description = format!("check that Patroni on {} accepts API requests from its own container", name(member));
+    let description = format!(
+        "check that Patroni on {} accepts API requests from its own container",
+        name(member)
+    );
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: member.command(description, operations::TEST_API_ACCESS.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
-        undo: Undo::NotNeeded { why: "a check changes nothing".to_owned() },
+        undo: Undo::NotNeeded {
+            why: "a check changes nothing".to_owned(),
+        },
         timeout: TEST_REQUEST_TIMEOUT,
     }
 }
@@ -54,20 +61,37 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     let wait_for_expiry = Effect::Poll {
         pod: from.pod.clone(),
         container: from.container.clone(),
-        description: format!("check that {} remains the leader and no switchover is pending", name(from)),
+        description: format!(
+            "check that {} remains the leader and no switchover is pending",
+            name(from)
+        ),
         operation: operations::WAIT_FOR_SWITCHOVER_EXPIRY.with(&names),
     };
-    let reversal =
-        Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: vec![is_leader(from)] };
+    let reversal = Reversal {
+        effect: wait_for_expiry,
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![is_leader(from)],
+    };
     let why = format!("promote {} to switch back", name(from));
     Step {
         when: When::Always,
-        // Patroni also promotes a candidate that is disconnected, if it lacks less than `maximum_lag_on_failover`.
+        // Patroni also promotes a candidate that is disconnected, if it lacks less than
+        // `maximum_lag_on_failover`.
         requires: vec![streams_from(name(to), from)],
-        effect: from.command(format!("run a Patroni switchover from {} to {}", name(from), name(to)), operation),
+        effect: from.command(
+            format!(
+                "run a Patroni switchover from {} to {}",
+                name(from),
+                name(to)
+            ),
+            operation,
+        ),
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
-        undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
+        undo: Undo::PointOfNoReturn {
+            by: Box::new(reversal),
+            why,
+        },
         timeout: PROMOTION_TIMEOUT,
     }
 }
@@ -79,31 +103,53 @@ pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.poll(description, operations::WAIT_FOR_REPLICAS.with(&[switchover.listed_candidate(), ""])),
+        effect: to.poll(
+            description,
+            operations::WAIT_FOR_REPLICAS.with(&[switchover.listed_candidate(), ""]),
+        ),
         applied_when: AppliedWhen::Idempotent,
-        ensures: switchover.future_replicas().map(|member| streams_from(name(member), to)).collect(),
-        undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
+        ensures: switchover
+            .future_replicas()
+            .map(|member| streams_from(name(member), to))
+            .collect(),
+        undo: Undo::NotNeeded {
+            why: "replicas must replicate from the current leader".to_owned(),
+        },
         timeout: REPLICATION_TIMEOUT,
     }
 }
 
 /// Requests the failover.
 pub(super) fn request_failover(failover: &Failover<'_>) -> Step {
-    let (from, to) = (failover.failed_primary.pod.as_str(), &failover.request.candidate);
+    let (from, to) = (
+        failover.failed_primary.pod.as_str(),
+        &failover.request.candidate,
+    );
     let operation = operations::FAILOVER.with(&[failover.listed_candidate()]);
     let wait_for_expiry = to.poll(
-        format!("check that {} remains a replica and no failover is pending", name(to)),
+        format!(
+            "check that {} remains a replica and no failover is pending",
+            name(to)
+        ),
         operations::WAIT_FOR_FAILOVER_EXPIRY.with(&[failover.listed_candidate()]),
     );
-    let reversal = Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() };
-    let why = format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
+    let reversal = Reversal {
+        effect: wait_for_expiry,
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    };
+    let why =
+        format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: to.command(format!("run a Patroni failover to {}", name(to)), operation),
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
-        undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
+        undo: Undo::PointOfNoReturn {
+            by: Box::new(reversal),
+            why,
+        },
         timeout: PROMOTION_TIMEOUT,
     }
 }
@@ -111,18 +157,31 @@ pub(super) fn request_failover(failover: &Failover<'_>) -> Step {
 /// Waits until all available members stream from the new leader.
 pub(super) fn wait_for_remaining_replicas(failover: &Failover<'_>) -> Step {
     let to = &failover.request.candidate;
-    let failed_primary = if failover.rejoins() { "" } else { failover.failed_primary.pod.as_str() };
+    let failed_primary = if failover.rejoins() {
+        ""
+    } else {
+        failover.failed_primary.pod.as_str()
+    };
     let future_replicas = failover.future_replicas();
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: to.poll(
-            format!("wait for {} to stream from {}", few(&future_replicas), name(to)),
+            format!(
+                "wait for {} to stream from {}",
+                few(&future_replicas),
+                name(to)
+            ),
             operations::WAIT_FOR_REPLICAS.with(&[failover.listed_candidate(), failed_primary]),
         ),
         applied_when: AppliedWhen::Idempotent,
-        ensures: future_replicas.iter().map(|pod| streams_from(pod, to)).collect(),
-        undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
+        ensures: future_replicas
+            .iter()
+            .map(|pod| streams_from(pod, to))
+            .collect(),
+        undo: Undo::NotNeeded {
+            why: "replicas must replicate from the current leader".to_owned(),
+        },
         timeout: REPLICATION_TIMEOUT,
     }
 }
@@ -152,9 +211,14 @@ impl Condition for PromotionCheck {
 /// Holds when the member is the only one that accepts writes.
 fn judge_is_leader(member: &Member, topology: &Topology) -> Verdict {
     let pod = &member.pod;
-    let other = topology.primaries().find(|primary| primary.pod != member.pod).map(|primary| &primary.pod);
+    let other = topology
+        .primaries()
+        .find(|primary| primary.pod != member.pod)
+        .map(|primary| &primary.pod);
     match (&member.role, other) {
-        (Known::Value(Role::Primary), Some(other)) => Verdict::broken(format!("{pod} and {other} both accept writes")),
+        (Known::Value(Role::Primary), Some(other)) => {
+            Verdict::broken(format!("{pod} and {other} both accept writes"))
+        }
         (Known::Value(Role::Primary), None) => Verdict::Holds,
         (_, Some(other)) => Verdict::not_yet(format!("{other} is the leader, not {pod}")),
         (_, None) => Verdict::not_yet(format!("{pod} is not the leader yet")),
@@ -164,7 +228,10 @@ fn judge_is_leader(member: &Member, topology: &Topology) -> Verdict {
 /// Holds when the member streams from the leader, on the same timeline.
 fn judge_streams_from(member: &Member, leader: &str, topology: &Topology) -> Verdict {
     let pod = &member.pod;
-    let Some(primary) = topology.primaries().find(|primary| primary.pod.as_str() == leader) else {
+    let Some(primary) = topology
+        .primaries()
+        .find(|primary| primary.pod.as_str() == leader)
+    else {
         return Verdict::not_yet(format!("{leader} is not the leader"));
     };
     if member.role == Known::Value(Role::Primary) {
@@ -172,10 +239,12 @@ fn judge_streams_from(member: &Member, leader: &str, topology: &Topology) -> Ver
     }
     let is_receiving = member.receiving == Some(Known::Value(true));
     match (member.timeline, primary.timeline) {
-        (Some(timeline), Some(leader_timeline)) if timeline == leader_timeline && is_receiving => Verdict::Holds,
-        (Some(timeline), Some(leader_timeline)) if timeline != leader_timeline => {
-            Verdict::not_yet(format!("{pod} is on timeline {timeline}, not {leader_timeline}"))
+        (Some(timeline), Some(leader_timeline)) if timeline == leader_timeline && is_receiving => {
+            Verdict::Holds
         }
+        (Some(timeline), Some(leader_timeline)) if timeline != leader_timeline => Verdict::not_yet(
+            format!("{pod} is on timeline {timeline}, not {leader_timeline}"),
+        ),
         _ => Verdict::not_yet(format!("{pod} does not stream from {leader} yet")),
     }
 }

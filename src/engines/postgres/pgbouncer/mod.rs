@@ -1,6 +1,8 @@
-//! PgBouncer in front of PostgreSQL: where its pools connect, and the commands that hold their clients during a switchover.
+//! PgBouncer in front of PostgreSQL: where its pools connect, and the commands that hold their
+//! clients during a switchover.
 //!
-//! Everything runs in the container of PgBouncer, with a login that is found there (`console.sh`). Tested with PgBouncer 1.24.
+//! Everything runs in the container of PgBouncer, with a login that is found there (`console.sh`).
+//! Tested with PgBouncer 1.24.
 
 use super::operations::{DISCONNECT_POOLS, PAUSE_POOLS, RESUME_POOLS, VERIFY_POOLS};
 use crate::engine::answer::{one_line, stdout_of};
@@ -21,7 +23,10 @@ pub const PATIENCE_SECONDS: u64 = 5;
 /// Seconds that a resume waits for the route to the primary. The default of `dns_max_ttl` is 15.
 const ROUTE_SECONDS: u64 = 20;
 
-const CONSOLE: &str = concat!(include_str!("../../env_or_file.sh"), include_str!("console.sh"));
+const CONSOLE: &str = concat!(
+    include_str!("../../env_or_file.sh"),
+    include_str!("console.sh")
+);
 
 /// What one PgBouncer reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +52,8 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// Whether it takes the clients of all other databases. It can be paused only together with all pools.
+    /// Whether it takes the clients of all other databases. It can be paused only together with all
+    /// pools.
     pub fn is_fallback(&self) -> bool {
         self.name == FALLBACK
     }
@@ -62,7 +68,8 @@ impl Pool {
 pub fn container(pod: &Pod) -> Option<&ContainerName> {
     let is_pooler = |one: &&ContainerSpec| {
         let names = [one.image_base(), one.name.as_str()];
-        names.iter().any(|name| name.contains(NAME)) && !names.iter().any(|name| name.contains("exporter"))
+        names.iter().any(|name| name.contains(NAME))
+            && !names.iter().any(|name| name.contains("exporter"))
     };
     pod.containers.iter().find(is_pooler).map(|one| &one.name)
 }
@@ -81,31 +88,57 @@ pub fn probe(container: &ContainerName) -> Probe {
 /// Why there is none.
 pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
     let text = format!("\n{}", stdout_of(outputs, pod, POOLER_PROBE)?);
-    let section = |name: &str| text.split("\n== ").find_map(|part| part.strip_prefix(name)?.strip_prefix('\n'));
-    let default_mode = section("pool_mode").and_then(|line| line.split('\t').next()).unwrap_or_default();
-    let are_all_paused = section("state").is_some_and(|state| state.lines().any(|line| line == "paused\tyes"));
+    let section = |name: &str| {
+        text.split("\n== ")
+            .find_map(|part| part.strip_prefix(name)?.strip_prefix('\n'))
+    };
+    let default_mode = section("pool_mode")
+        .and_then(|line| line.split('\t').next())
+        .unwrap_or_default();
+    let are_all_paused =
+        section("state").is_some_and(|state| state.lines().any(|line| line == "paused\tyes"));
     let pool = |header: &[&str], line: &str| {
         let row: Vec<&str> = line.split('\t').collect();
         let cell = |title: &str| {
-            row.get(header.iter().position(|one| *one == title)?).copied().filter(|cell| !cell.is_empty())
+            row.get(header.iter().position(|one| *one == title)?)
+                .copied()
+                .filter(|cell| !cell.is_empty())
         };
         let name = cell("name").filter(|name| *name != NAME)?;
         Some(Pool {
             name: one_line(name),
             host: one_line(cell("host").unwrap_or_default()),
             port: one_line(cell("port").unwrap_or("5432")),
-            database: one_line(cell("database").unwrap_or(if name == FALLBACK { "postgres" } else { name })),
+            database: one_line(cell("database").unwrap_or(if name == FALLBACK {
+                "postgres"
+            } else {
+                name
+            })),
             is_by_session: cell("pool_mode").unwrap_or(default_mode) == "session",
             is_paused: are_all_paused || cell("paused") == Some("1"),
         })
     };
     let table = |text: &str| {
-        let header: Vec<&str> = text.lines().take(1).flat_map(|line| line.split('\t')).collect();
-        text.lines().skip(1).filter_map(|line| pool(&header, line)).collect::<Vec<_>>()
+        let header: Vec<&str> = text
+            .lines()
+            .take(1)
+            .flat_map(|line| line.split('\t'))
+            .collect();
+        text.lines()
+            .skip(1)
+            .filter_map(|line| pool(&header, line))
+            .collect::<Vec<_>>()
     };
     let databases = section("databases").ok_or("unexpected output")?;
-    let pools = section("fallback").into_iter().chain([databases]).flat_map(table).collect();
-    Ok(Console { pools, refusal: section("refusal").map(one_line) })
+    let pools = section("fallback")
+        .into_iter()
+        .chain([databases])
+        .flat_map(table)
+        .collect();
+    Ok(Console {
+        pools,
+        refusal: section("refusal").map(one_line),
+    })
 }
 
 /// Checks that the pools can be paused, and waits until they lead to a primary.
@@ -115,12 +148,21 @@ pub fn verify(pools: &[&Pool]) -> Operation {
 
 /// Holds the clients of the pools, for at most this many seconds.
 pub fn pause(pools: &[&Pool], seconds: u64) -> Operation {
-    with_pools(&PAUSE_POOLS, &[&seconds.to_string(), &PATIENCE_SECONDS.to_string()], pools)
+    with_pools(
+        &PAUSE_POOLS,
+        &[&seconds.to_string(), &PATIENCE_SECONDS.to_string()],
+        pools,
+    )
 }
 
-/// Ends a pause. `has_new_address` means that the host names of the pools resolve to another address than before.
+/// Ends a pause. `has_new_address` means that the host names of the pools resolve to another
+/// address than before.
 pub fn resume(pools: &[&Pool], has_new_address: bool) -> Operation {
-    let address = if has_new_address { "new-address" } else { "same-address" };
+    let address = if has_new_address {
+        "new-address"
+    } else {
+        "same-address"
+    };
     with_pools(&RESUME_POOLS, &[&ROUTE_SECONDS.to_string(), address], pools)
 }
 
@@ -131,11 +173,15 @@ pub fn disconnect(pools: &[&Pool]) -> Operation {
 
 /// Whether an operation is one of the above.
 pub fn is_operation(operation: &Operation) -> bool {
-    [VERIFY_POOLS, PAUSE_POOLS, RESUME_POOLS, DISCONNECT_POOLS].iter().any(|one| one.name == operation.name)
+    [VERIFY_POOLS, PAUSE_POOLS, RESUME_POOLS, DISCONNECT_POOLS]
+        .iter()
+        .any(|one| one.name == operation.name)
 }
 
 fn with_pools(definition: &Definition, first: &[&str], pools: &[&Pool]) -> Operation {
-    let pools = pools.iter().flat_map(|pool| [pool.argument(), &pool.host, &pool.port, &pool.database]);
+    let pools = pools
+        .iter()
+        .flat_map(|pool| [pool.argument(), &pool.host, &pool.port, &pool.database]);
     definition.with(&first.iter().copied().chain(pools).collect::<Vec<_>>())
 }
 

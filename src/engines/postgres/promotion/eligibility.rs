@@ -16,11 +16,21 @@ pub(super) type Setting = fn(&Server) -> Option<&str>;
 
 /// Settings that must be at least as high on a standby as on its primary.
 pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
-    ("max_connections", |server| server.settings.max_connections.as_deref()),
-    ("max_locks_per_transaction", |server| server.settings.max_locks_per_transaction.as_deref()),
-    ("max_prepared_transactions", |server| server.settings.max_prepared_transactions.as_deref()),
-    ("max_wal_senders", |server| server.settings.max_wal_senders.as_deref()),
-    ("max_worker_processes", |server| server.settings.max_worker_processes.as_deref()),
+    ("max_connections", |server| {
+        server.settings.max_connections.as_deref()
+    }),
+    ("max_locks_per_transaction", |server| {
+        server.settings.max_locks_per_transaction.as_deref()
+    }),
+    ("max_prepared_transactions", |server| {
+        server.settings.max_prepared_transactions.as_deref()
+    }),
+    ("max_wal_senders", |server| {
+        server.settings.max_wal_senders.as_deref()
+    }),
+    ("max_worker_processes", |server| {
+        server.settings.max_worker_processes.as_deref()
+    }),
 ];
 
 /// Lists all objections to the candidate.
@@ -52,7 +62,8 @@ pub(super) fn manager_objections(switchover: &Switchover<'_>) -> Vec<Objection> 
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
-/// The objections in an exchange of volumes. Names and templates stay where they are, and only the settings on a volume move.
+/// The objections in an exchange of volumes. Names and templates stay where they are, and only the
+/// settings on a volume move.
 pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = manager_objections(switchover);
     objections.extend(check_major_version(switchover.primary, 0));
@@ -60,22 +71,34 @@ pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection>
         objections.extend(check_settings(switchover));
     }
     if switchover.primary.settings.data_directory != switchover.candidate.settings.data_directory {
-        let measured = format!("{} has another data directory than the primary", switchover.request.candidate.pod.name);
-        objections.push(Rule::Settings.permanent(measured).limit("each must find its data on the volume of the other"));
+        let measured = format!(
+            "{} has another data directory than the primary",
+            switchover.request.candidate.pod.name
+        );
+        objections.push(
+            Rule::Settings
+                .permanent(measured)
+                .limit("each must find its data on the volume of the other"),
+        );
     }
     objections
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_major_version(switchover.primary, switchover.siblings.len()).into_iter().collect()
+    check_major_version(switchover.primary, switchover.siblings.len())
+        .into_iter()
+        .collect()
 }
 
-/// Refuses versions without `pg_promote()`, and those on which the other standbys cannot change their primary without a restart.
+/// Refuses versions without `pg_promote()`, and those on which the other standbys cannot change
+/// their primary without a restart.
 pub(super) fn check_major_version(server: &Server, other_standbys: usize) -> Option<Objection> {
     let minimum = if other_standbys == 0 { 12 } else { 13 };
     let major = server.major().filter(|major| *major < minimum)?;
     Some(
-        Rule::Settings.permanent(format!("PostgreSQL {major}")).limit("12 or later; 13 or later with several standbys"),
+        Rule::Settings
+            .permanent(format!("PostgreSQL {major}"))
+            .limit("12 or later; 13 or later with several standbys"),
     )
 }
 
@@ -83,10 +106,23 @@ pub(super) fn check_major_version(server: &Server, other_standbys: usize) -> Opt
 fn check_sibling_lag(switchover: &Switchover<'_>) -> Vec<Objection> {
     let limit = switchover.request.max_lag_bytes;
     let too_far = switchover.siblings.iter().filter_map(|(member, server)| {
-        let lag = switchover.primary.wal_end()?.0.checked_sub(server.wal_end()?.0).filter(|lag| *lag > limit)?;
+        let lag = switchover
+            .primary
+            .wal_end()?
+            .0
+            .checked_sub(server.wal_end()?.0)
+            .filter(|lag| *lag > limit)?;
         let measured = format!("{} has not received {} of WAL", member.pod.name, bytes(lag));
-        let rule = format!("at most {} (--max-lag): the new primary may not have older WAL", bytes(limit));
-        Some(Rule::Lag.transient(measured).limit(rule).hint("wait, or raise --max-lag"))
+        let rule = format!(
+            "at most {} (--max-lag): the new primary may not have older WAL",
+            bytes(limit)
+        );
+        Some(
+            Rule::Lag
+                .transient(measured)
+                .limit(rule)
+                .hint("wait, or raise --max-lag"),
+        )
     });
     too_far.collect()
 }
@@ -95,27 +131,47 @@ fn check_sibling_lag(switchover: &Switchover<'_>) -> Vec<Objection> {
 fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = Vec::new();
-    let ids = (&switchover.candidate.system_identifier, &switchover.primary.system_identifier);
+    let ids = (
+        &switchover.candidate.system_identifier,
+        &switchover.primary.system_identifier,
+    );
     match ids {
         (Some(candidate_value), Some(other)) if candidate_value == other => {}
         (Some(_), Some(_)) => {
             let measured = format!("system identifier of {name} differs from the primary's");
-            objections.push(Rule::Clusters.permanent(measured).limit("the candidate must be a copy of the primary"));
+            objections.push(
+                Rule::Clusters
+                    .permanent(measured)
+                    .limit("the candidate must be a copy of the primary"),
+            );
         }
         (_, _) => objections.push(
             Rule::Clusters
-                .unknown(format!("system identifier of {name} or of the primary is unknown (`pg_control_system()`)"))
+                .unknown(format!(
+                    "system identifier of {name} or of the primary is unknown \
+                     (`pg_control_system()`)"
+                ))
                 .limit("unknown counts as unsafe"),
         ),
     }
-    let timelines = (switchover.candidate.timeline(), switchover.primary.timeline());
+    let timelines = (
+        switchover.candidate.timeline(),
+        switchover.primary.timeline(),
+    );
     if timelines.0 != timelines.1 || timelines.0.is_none() {
         let describe = |timeline: Option<u32>| {
-            timeline.map_or_else(|| "an unknown timeline".to_owned(), |timeline| format!("timeline {timeline}"))
+            timeline.map_or_else(
+                || "an unknown timeline".to_owned(),
+                |timeline| format!("timeline {timeline}"),
+            )
         };
         objections.push(
             Rule::History
-                .permanent(format!("{name} is on {}, the primary on {}", describe(timelines.0), describe(timelines.1)))
+                .permanent(format!(
+                    "{name} is on {}, the primary on {}",
+                    describe(timelines.0),
+                    describe(timelines.1)
+                ))
                 .limit("the candidate must be on the primary's timeline"),
         );
     }
@@ -126,7 +182,11 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
 fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = check_replay_active(name, switchover.candidate);
-    let status = switchover.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref());
+    let status = switchover
+        .candidate
+        .wal_receiver
+        .as_ref()
+        .and_then(|receiver| receiver.status.as_deref());
     if status != Some("streaming") {
         let state = status.unwrap_or("no WAL receiver");
         objections.push(
@@ -140,11 +200,18 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
         .wal_receiver
         .as_ref()
         .and_then(|receiver| receiver.sender_host.as_deref()?.split('.').next());
-    if let Some((standby, _)) =
-        switchover.siblings.iter().find(|(member, _)| Some(member.pod.name.as_str()) == upstream)
+    if let Some((standby, _)) = switchover
+        .siblings
+        .iter()
+        .find(|(member, _)| Some(member.pod.name.as_str()) == upstream)
     {
-        let measured = format!("{name} streams from {}, which is a standby", standby.pod.name);
-        let objection = Rule::Replicating.permanent(measured).limit("the candidate must stream from the primary");
+        let measured = format!(
+            "{name} streams from {}, which is a standby",
+            standby.pod.name
+        );
+        let objection = Rule::Replicating
+            .permanent(measured)
+            .limit("the candidate must stream from the primary");
         objections.push(objection.hint(switchover.from.repair_hint()));
     }
     objections
@@ -161,12 +228,18 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
                 .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
         );
     }
-    let delay = candidate.settings.recovery_min_apply_delay.as_deref().and_then(|delay| delay.parse::<i64>().ok());
+    let delay = candidate
+        .settings
+        .recovery_min_apply_delay
+        .as_deref()
+        .and_then(|delay| delay.parse::<i64>().ok());
     match delay {
         Some(0) => {}
         Some(delay) => objections.push(
             Rule::Replicating
-                .permanent(format!("{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"))
+                .permanent(format!(
+                    "{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"
+                ))
                 .limit("the candidate must replay WAL without delay"),
         ),
         None => objections.push(
@@ -182,9 +255,15 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
 fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = Vec::new();
-    let number = |server: &Server, read: Setting| read(server).and_then(|value| value.parse::<i64>().ok());
-    let others = switchover.siblings.iter().map(|(member, server)| (&member.pod.name, *server));
-    let all: Vec<_> = std::iter::once((&switchover.from.pod.name, switchover.primary)).chain(others).collect();
+    let number =
+        |server: &Server, read: Setting| read(server).and_then(|value| value.parse::<i64>().ok());
+    let others = switchover
+        .siblings
+        .iter()
+        .map(|(member, server)| (&member.pod.name, *server));
+    let all: Vec<_> = std::iter::once((&switchover.from.pod.name, switchover.primary))
+        .chain(others)
+        .collect();
     for (setting, read) in STANDBY_MINIMUM_SETTINGS {
         let Some(candidate_value) = number(switchover.candidate, *read) else {
             objections.push(
@@ -195,18 +274,24 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
             continue;
         };
         for (other, server) in &all {
-            let Some(value) = number(server, *read) else { continue };
+            let Some(value) = number(server, *read) else {
+                continue;
+            };
             if **other == switchover.from.pod.name && candidate_value < value {
                 objections.push(
                     Rule::Settings
-                        .permanent(format!("{setting} is {candidate_value} on {name} and {value} on {other}"))
+                        .permanent(format!(
+                            "{setting} is {candidate_value} on {name} and {value} on {other}"
+                        ))
                         .limit("a lower value than on the old primary would reject clients")
                         .hint(format!("raise {setting} on {name} and restart it")),
                 );
             } else if value < candidate_value {
                 objections.push(
                     Rule::Settings
-                        .permanent(format!("{setting} is {value} on {other} and {candidate_value} on {name}"))
+                        .permanent(format!(
+                            "{setting} is {value} on {other} and {candidate_value} on {name}"
+                        ))
                         .limit("a standby does not start with a lower value than its primary")
                         .hint(format!("raise {setting} on {other} and restart it")),
                 );
@@ -224,9 +309,13 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
     if settings.default_transaction_read_only.as_deref() != Some("off") {
         objections.push(
             Rule::Settings
-                .permanent(format!("default_transaction_read_only is not off on {name}"))
+                .permanent(format!(
+                    "default_transaction_read_only is not off on {name}"
+                ))
                 .limit("writes there would fail")
-                .hint(format!("run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload")),
+                .hint(format!(
+                    "run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload"
+                )),
         );
     }
     objections
@@ -237,27 +326,41 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = Vec::new();
     let future_standbys = switchover.siblings.len() + 1;
-    let senders =
-        switchover.candidate.settings.max_wal_senders.as_deref().and_then(|value| value.parse::<usize>().ok());
+    let senders = switchover
+        .candidate
+        .settings
+        .max_wal_senders
+        .as_deref()
+        .and_then(|value| value.parse::<usize>().ok());
     let used_senders = switchover.candidate.standbys.len();
     if let Some(senders) = senders.filter(|senders| *senders < used_senders + future_standbys) {
         objections.push(
             Rule::Settings
-                .permanent(format!("{name} allows {senders} WAL senders, {used_senders} are in use"))
+                .permanent(format!(
+                    "{name} allows {senders} WAL senders, {used_senders} are in use"
+                ))
                 .limit(format!("the new primary needs {future_standbys} more"))
                 .hint(format!("raise max_wal_senders on {name} and restart it")),
         );
     }
-    let slots =
-        switchover.candidate.settings.max_replication_slots.as_deref().and_then(|value| value.parse::<usize>().ok());
+    let slots = switchover
+        .candidate
+        .settings
+        .max_replication_slots
+        .as_deref()
+        .and_then(|value| value.parse::<usize>().ok());
     let required = switchover.missing_slots().len();
     let used = switchover.candidate.slots.len();
     if let Some(slots) = slots.filter(|slots| *slots < used + required) {
         objections.push(
             Rule::Settings
-                .permanent(format!("{name} allows {slots} replication slots, {used} are in use"))
+                .permanent(format!(
+                    "{name} allows {slots} replication slots, {used} are in use"
+                ))
                 .limit(format!("the new primary needs {required} more"))
-                .hint(format!("raise max_replication_slots on {name} and restart it")),
+                .hint(format!(
+                    "raise max_replication_slots on {name} and restart it"
+                )),
         );
     }
     if switchover.host().is_none() {
@@ -273,25 +376,33 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
 
 fn check_no_backup(switchover: &Switchover<'_>) -> Vec<Objection> {
     let measured = format!("a base backup of {} is running", switchover.from.pod.name);
-    Vec::from_iter(
-        switchover
-            .primary
-            .is_backed_up()
-            .then(|| Rule::Backup.transient(measured).limit("the switchover would abort it")),
-    )
+    Vec::from_iter(switchover.primary.is_backed_up().then(|| {
+        Rule::Backup
+            .transient(measured)
+            .limit("the switchover would abort it")
+    }))
 }
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
 fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let names::SyncStandbys { setting, required, siblings, old_primary } = switchover.future_sync_standbys();
+    let names::SyncStandbys {
+        setting,
+        required,
+        siblings,
+        old_primary,
+    } = switchover.future_sync_standbys();
     let matching = siblings + old_primary;
     if matching >= required {
         return Vec::new();
     }
     vec![
         Rule::MinReplicas
-            .permanent(format!("synchronous_standby_names = '{setting}' matches {matching} of the future standbys"))
-            .limit(format!("commits would hang (synchronous standbys required: {required})"))
+            .permanent(format!(
+                "synchronous_standby_names = '{setting}' matches {matching} of the future standbys"
+            ))
+            .limit(format!(
+                "commits would hang (synchronous standbys required: {required})"
+            ))
             .hint("change synchronous_standby_names first"),
     ]
 }
@@ -309,28 +420,46 @@ fn check_logical_slots(switchover: &Switchover<'_>) -> Vec<Objection> {
     }
     vec![
         Rule::Subscribers
-            .permanent(format!("{} has logical slots: {}", switchover.from.pod.name, logical.join(", ")))
+            .permanent(format!(
+                "{} has logical slots: {}",
+                switchover.from.pod.name,
+                logical.join(", ")
+            ))
             .limit("logical slots do not move to the new primary: subscribers would miss changes"),
     ]
 }
 
 /// A clean shutdown waits until all WAL is archived.
 fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let backlog = switchover.primary.unarchived_files().filter(|files| *files > MAX_UNARCHIVED_FILES);
-    let is_failing = switchover.primary.archiver.as_ref().is_some_and(|archiver| archiver.fails == Some(true));
-    let is_enabled = matches!(switchover.primary.settings.archive_mode.as_deref(), Some("on" | "always"));
+    let backlog = switchover
+        .primary
+        .unarchived_files()
+        .filter(|files| *files > MAX_UNARCHIVED_FILES);
+    let is_failing = switchover
+        .primary
+        .archiver
+        .as_ref()
+        .is_some_and(|archiver| archiver.fails == Some(true));
+    let is_enabled = matches!(
+        switchover.primary.settings.archive_mode.as_deref(),
+        Some("on" | "always")
+    );
     if !is_enabled || (backlog.is_none() && !is_failing) {
         return Vec::new();
     }
     let measured = match backlog {
-        Some(files) => format!("{files} WAL files are waiting to be archived on {}", switchover.from.pod.name),
+        Some(files) => format!(
+            "{files} WAL files are waiting to be archived on {}",
+            switchover.from.pod.name
+        ),
         None => format!("{} cannot archive its WAL", switchover.from.pod.name),
     };
     vec![
         Rule::Archive
             .transient(measured)
             .limit(format!(
-                "at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives all WAL first"
+                "at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives \
+                 all WAL first"
             ))
             .hint("repair archive_command first"),
     ]
@@ -339,12 +468,22 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
 /// Returns the notes on the new primary.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(prepared) = switchover.primary.prepared.as_ref().filter(|prepared| prepared.count > 0) {
-        notes.push(format!("prepared transactions that keep their locks on the new primary: {}", prepared.count));
+    if let Some(prepared) = switchover
+        .primary
+        .prepared
+        .as_ref()
+        .filter(|prepared| prepared.count > 0)
+    {
+        notes.push(format!(
+            "prepared transactions that keep their locks on the new primary: {}",
+            prepared.count
+        ));
     }
     if let Some(setting) = switchover.new_synchronous_standby_names() {
         let to = &switchover.request.candidate.pod.name;
-        notes.push(format!("commits on {to} will use synchronous_standby_names = '{setting}'"));
+        notes.push(format!(
+            "commits on {to} will use synchronous_standby_names = '{setting}'"
+        ));
     }
     notes
 }
@@ -353,10 +492,22 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
 pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
     let mut notes = Vec::new();
     let from = &switchover.from.pod.name;
-    if let Some(age) = switchover.primary.oldest_transaction_ms.filter(|age| *age >= LONG_TRANSACTION_MS) {
-        notes.push(format!("a transaction on {from} is {}s old and will be rolled back", age / 1000));
+    if let Some(age) = switchover
+        .primary
+        .oldest_transaction_ms
+        .filter(|age| *age >= LONG_TRANSACTION_MS)
+    {
+        notes.push(format!(
+            "a transaction on {from} is {}s old and will be rolled back",
+            age / 1000
+        ));
     }
-    if switchover.candidate.count_sessions().value().is_some_and(|sessions| sessions.total() > 0) {
+    if switchover
+        .candidate
+        .count_sessions()
+        .value()
+        .is_some_and(|sessions| sessions.total() > 0)
+    {
         notes.push(format!(
             "transactions on {} are ended if they block the replay of WAL",
             switchover.request.candidate.pod.name
@@ -364,10 +515,14 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
     }
     // On the fast path, writes resume with one standby fewer until the old primary rejoins.
     match &switchover.request.restart_backoff {
-        Known::Value(seconds @ 1..) if fast && switchover.request.replace_pod.is_none() => notes.push(format!(
-            "{from} will rejoin as a standby in about {seconds} s: it restarted recently, so its kubelet delays the restart"
+        Known::Value(seconds @ 1..) if fast && switchover.request.replace_pod.is_none() => notes
+            .push(format!(
+                "{from} will rejoin as a standby in about {seconds} s: it restarted recently, so \
+                 its kubelet delays the restart"
+            )),
+        Known::Unknown(why) if fast => notes.push(format!(
+            "cannot estimate when {from} will rejoin as a standby: {why}"
         )),
-        Known::Unknown(why) if fast => notes.push(format!("cannot estimate when {from} will rejoin as a standby: {why}")),
         Known::Value(_) | Known::Unknown(_) => {}
     }
     notes

@@ -1,4 +1,5 @@
-//! A promotion by exchange of volumes. The candidate is promoted in its own pod, where no writer finds it, for the new timeline.
+//! A promotion by exchange of volumes. The candidate is promoted in its own pod, where no writer
+//! finds it, for the new timeline.
 //!
 //! ```text
 //! before   give the candidate the slots of the primary; configure the primary's data to start as a standby
@@ -18,14 +19,33 @@ use crate::engines::postgres::server::Server;
 use crate::plan::{Check, Effect, Step};
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (from, to, request) = (switchover.from, &switchover.request.candidate, switchover.request);
+    let (from, to, request) = (
+        switchover.from,
+        &switchover.request.candidate,
+        switchover.request,
+    );
     let (primary, candidate) = (&from.pod.name, &to.pod.name);
-    let physical = switchover.primary.slots.iter().filter(|slot| slot.slot_type == "physical");
+    let physical = switchover
+        .primary
+        .slots
+        .iter()
+        .filter(|slot| slot.slot_type == "physical");
     let slots: Vec<String> = physical.map(|slot| slot.slot_name.clone()).collect();
-    let names = switchover.primary.settings.synchronous_standby_names.as_deref().unwrap_or_default();
-    let moves_names =
-        [switchover.primary, switchover.candidate].iter().any(|one| one.has_on_volume("synchronous_standby_names"))
-            && switchover.candidate.settings.synchronous_standby_names.as_deref() != Some(names);
+    let names = switchover
+        .primary
+        .settings
+        .synchronous_standby_names
+        .as_deref()
+        .unwrap_or_default();
+    let moves_names = [switchover.primary, switchover.candidate]
+        .iter()
+        .any(|one| one.has_on_volume("synchronous_standby_names"))
+        && switchover
+            .candidate
+            .settings
+            .synchronous_standby_names
+            .as_deref()
+            != Some(names);
     let before = steps::test_restore_command(switchover)
         .into_iter()
         .chain(create_missing(to, switchover.candidate, slots.clone()))
@@ -42,11 +62,14 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
         handover: Handover {
             may_stop: vec![
-                PromotionCheck::PastCheckpoint { primary: primary.clone() }
-                    .of(candidate, format!("{candidate} streams from {primary}")),
+                PromotionCheck::PastCheckpoint {
+                    primary: primary.clone(),
+                }
+                .of(candidate, format!("{candidate} streams from {primary}")),
             ],
             stopped_when: vec![
-                PromotionCheck::Disconnected.of(candidate, format!("{primary} has stopped sending WAL")),
+                PromotionCheck::Disconnected
+                    .of(candidate, format!("{primary} has stopped sending WAL")),
             ],
             started_when: vec![took_over(from, switchover.candidate)],
 
@@ -62,14 +85,26 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
     }
 }
 
-/// Turns a failover into one by exchange. The other standbys keep their settings, so the slots keep their names.
+/// Turns a failover into one by exchange. The other standbys keep their settings, so the slots keep
+/// their names.
 pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
     let (request, to) = (failover.request, &failover.request.candidate);
-    let slots = failover.siblings.iter().filter_map(|(_, server)| server.settings.primary_slot_name.clone());
-    let slots = slots.chain([failover.slot(&to.pod.name)]).filter(|name| !name.is_empty()).collect();
-    let clear_names = failover.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
+    let slots = failover
+        .siblings
+        .iter()
+        .filter_map(|(_, server)| server.settings.primary_slot_name.clone());
+    let slots = slots
+        .chain([failover.slot(&to.pod.name)])
+        .filter(|name| !name.is_empty())
+        .collect();
+    let clear_names = failover
+        .blocks_commits()
+        .then(|| steps::set_synchronous_standby_names(to, ""));
     Promotion {
-        before: create_missing(to, failover.candidate, slots).into_iter().chain(clear_names).collect(),
+        before: create_missing(to, failover.candidate, slots)
+            .into_iter()
+            .chain(clear_names)
+            .collect(),
         handover: Handover {
             started_when: vec![took_over(request.new_primary(), failover.candidate)],
             ..Handover::default()
@@ -84,21 +119,39 @@ fn create_missing(member: &MemberServer, server: &Server, mut slots: Vec<String>
     steps::create_slots(member, &slots)
 }
 
-/// What the template of the candidate sets is left to it: a copy on the volume would override a later change of the template.
+/// What the template of the candidate sets is left to it: a copy on the volume would override a
+/// later change of the template.
 fn take_place(switchover: &Switchover<'_>) -> Step {
-    let (from, to, candidate) = (switchover.from, &switchover.request.candidate, switchover.candidate);
-    let conninfo = if candidate.has_on_volume("primary_conninfo") { "copy" } else { "keep" };
-    let slot = candidate.slot().filter(|_| candidate.has_on_volume("primary_slot_name")).unwrap_or_default();
+    let (from, to, candidate) = (
+        switchover.from,
+        &switchover.request.candidate,
+        switchover.candidate,
+    );
+    let conninfo = if candidate.has_on_volume("primary_conninfo") {
+        "copy"
+    } else {
+        "keep"
+    };
+    let slot = candidate
+        .slot()
+        .filter(|_| candidate.has_on_volume("primary_slot_name"))
+        .unwrap_or_default();
     let effect = Effect::Pipe {
         from: to.process(operations::SHOW_CONNINFO.with(&[])),
         into: from.process(operations::TAKE_PLACE.with(&[conninfo, slot])),
-        description: format!("configure the data of {} to start as a standby", from.pod.name),
+        description: format!(
+            "configure the data of {} to start as a standby",
+            from.pod.name
+        ),
     };
     Step::idempotent(effect, steps::restore_primary(from), REJOIN_TIMEOUT)
 }
 
 fn took_over(primary: &MemberServer, candidate: &Server) -> Check {
-    let (name, system) = (&primary.pod.name, candidate.system_identifier.clone().unwrap_or_default());
+    let (name, system) = (
+        &primary.pod.name,
+        candidate.system_identifier.clone().unwrap_or_default(),
+    );
     PromotionCheck::TookOver { system }.of(name, format!("{name} is the primary"))
 }
 
@@ -106,9 +159,23 @@ fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -
     let primary = &request.new_primary().pod.name;
     // A standby that streams from another standby follows that one.
     let is_direct = |server: &Server| {
-        let upstream = server.primary_host.as_deref().and_then(|host| host.split('.').next());
-        request.siblings.iter().chain([&request.candidate]).all(|other| Some(other.pod.name.as_str()) != upstream)
+        let upstream = server
+            .primary_host
+            .as_deref()
+            .and_then(|host| host.split('.').next());
+        request
+            .siblings
+            .iter()
+            .chain([&request.candidate])
+            .all(|other| Some(other.pod.name.as_str()) != upstream)
     };
     let direct = siblings.iter().filter(|(_, server)| is_direct(server));
-    direct.map(|(member, _)| wait_until(steps::streams_from(&member.pod.name, primary), REPLICATION_TIMEOUT)).collect()
+    direct
+        .map(|(member, _)| {
+            wait_until(
+                steps::streams_from(&member.pod.name, primary),
+                REPLICATION_TIMEOUT,
+            )
+        })
+        .collect()
 }

@@ -1,5 +1,5 @@
-//! Failover to the most advanced standby while the primary does not respond. The data loss is measured before the user
-//! confirms.
+//! Failover to the most advanced standby while the primary does not respond. The data loss is
+//! measured before the user confirms.
 //!
 //! ```text
 //! before   create replication slots on the candidate; clear synchronous_standby_names if commits would hang
@@ -13,7 +13,9 @@ use serde::Deserialize;
 
 use super::{Failover, eligibility, names, steps};
 use crate::engine::script::probe_argv;
-use crate::engine::{AcceptedLoss, DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer};
+use crate::engine::{
+    AcceptedLoss, DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer,
+};
 use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server};
 use crate::engines::postgres::topology::ProbedPods;
@@ -35,10 +37,19 @@ pub(super) fn measure_data_loss(
 ) -> Option<Probe> {
     let probed_pods = answers.parse(Server::read);
     let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
-    let (wal_end, timeline) = (candidate.wal_end()?.to_string(), candidate.timeline()?.to_string());
-    let argv =
-        probe_argv(concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")), &[&wal_end, &timeline]);
-    Some(Probe { id: DATA_LOSS_PROBE, container: member.container.clone(), argv })
+    let (wal_end, timeline) = (
+        candidate.wal_end()?.to_string(),
+        candidate.timeline()?.to_string(),
+    );
+    let argv = probe_argv(
+        concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")),
+        &[&wal_end, &timeline],
+    );
+    Some(Probe {
+        id: DATA_LOSS_PROBE,
+        container: member.container.clone(),
+        argv,
+    })
 }
 
 /// The output of `measure-data-loss.sh`.
@@ -57,8 +68,12 @@ struct MeasuredLoss {
 
 impl Failover<'_> {
     pub(super) fn objections(&self) -> Vec<Objection> {
-        let mut objections = eligibility::check_replay_active(self.candidate_name(), self.candidate);
-        objections.extend(eligibility::check_major_version(self.candidate, self.siblings.len()));
+        let mut objections =
+            eligibility::check_replay_active(self.candidate_name(), self.candidate);
+        objections.extend(eligibility::check_major_version(
+            self.candidate,
+            self.siblings.len(),
+        ));
         objections.extend(self.check_most_advanced());
         objections.extend(self.check_disconnected());
         for (member, server) in &self.siblings {
@@ -66,7 +81,11 @@ impl Failover<'_> {
         }
         if self.request.new_primary().host.is_none() {
             let measured = format!("{} has no DNS name", self.candidate_name());
-            objections.push(Rule::Clients.permanent(measured).limit("standbys need a stable name to connect to"));
+            objections.push(
+                Rule::Clients
+                    .permanent(measured)
+                    .limit("standbys need a stable name to connect to"),
+            );
         }
         objections
     }
@@ -74,19 +93,34 @@ impl Failover<'_> {
     /// No other standby may have more WAL: it could not follow the candidate.
     pub(in crate::engines) fn check_most_advanced(&self) -> Vec<Objection> {
         let name = self.candidate_name();
-        let (Some(lsn), Some(timeline)) = (self.candidate.wal_end(), self.candidate.timeline()) else {
+        let (Some(lsn), Some(timeline)) = (self.candidate.wal_end(), self.candidate.timeline())
+        else {
             let measured = format!("WAL position of {name} is unknown");
             return vec![Rule::NotRead.unknown(measured)];
         };
         let others = self.siblings.iter().filter_map(|(member, server)| {
             let other = &member.pod.name;
             match (server.timeline(), server.wal_end()) {
-                (Some(other_timeline), Some(other_lsn)) if (other_timeline, other_lsn) <= (timeline, lsn) => None,
+                (Some(other_timeline), Some(other_lsn))
+                    if (other_timeline, other_lsn) <= (timeline, lsn) =>
+                {
+                    None
+                }
                 (Some(other_timeline), Some(other_lsn)) => Some(
-                    Rule::Lag.permanent(format!("{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines {timeline}, {other_timeline})")).limit("promote the standby with the most WAL: this minimizes data loss and lets the others replicate from it")
-                    .hint(format!("--to {other}")),
+                    Rule::Lag
+                        .permanent(format!(
+                            "{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines \
+                             {timeline}, {other_timeline})"
+                        ))
+                        .limit(
+                            "promote the standby with the most WAL: this minimizes data loss and \
+                             lets the others replicate from it",
+                        )
+                        .hint(format!("--to {other}")),
                 ),
-                (_, _) => Some(Rule::NotRead.unknown(format!("WAL position of {other} is unknown"))),
+                (_, _) => {
+                    Some(Rule::NotRead.unknown(format!("WAL position of {other} is unknown")))
+                }
             }
         });
         others.collect()
@@ -94,110 +128,201 @@ impl Failover<'_> {
 
     /// The old primary counts as stopped only once no standby streams from it.
     pub(in crate::engines) fn check_disconnected(&self) -> Vec<Objection> {
-        let receiving = self.members().filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
+        let receiving = self
+            .members()
+            .filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
         receiving
-            .map(|(member, _)| self.failed_primary.still_connected(&member.pod.name, "wal_receiver_timeout"))
+            .map(|(member, _)| {
+                self.failed_primary
+                    .still_connected(&member.pod.name, "wal_receiver_timeout")
+            })
             .collect()
     }
 
-    /// A standby needs the history of its primary, and does not start with a lower `max_connections` or similar setting.
+    /// A standby needs the history of its primary, and does not start with a lower
+    /// `max_connections` or similar setting.
     fn check_can_replicate(&self, other: &str, server: &Server) -> Vec<Objection> {
-        let number =
-            |server: &Server, read: eligibility::Setting| read(server).and_then(|value| value.parse::<i64>().ok());
-        let too_low = eligibility::STANDBY_MINIMUM_SETTINGS.iter().filter_map(|(setting, read)| {
-            let (candidate_value, value) = (number(self.candidate, *read)?, number(server, *read)?);
-            (value < candidate_value).then(|| {
-                Rule::Settings
-                    .permanent(format!(
-                        "{setting} is {value} on {other} and {candidate_value} on {}",
-                        self.candidate_name()
-                    ))
-                    .limit("a standby does not start with a lower value than its primary")
-                    .hint(format!("--to {other}"))
-            })
-        });
+        let number = |server: &Server, read: eligibility::Setting| {
+            read(server).and_then(|value| value.parse::<i64>().ok())
+        };
+        let too_low = eligibility::STANDBY_MINIMUM_SETTINGS
+            .iter()
+            .filter_map(|(setting, read)| {
+                let (candidate_value, value) =
+                    (number(self.candidate, *read)?, number(server, *read)?);
+                (value < candidate_value).then(|| {
+                    Rule::Settings
+                        .permanent(format!(
+                            "{setting} is {value} on {other} and {candidate_value} on {}",
+                            self.candidate_name()
+                        ))
+                        .limit("a standby does not start with a lower value than its primary")
+                        .hint(format!("--to {other}"))
+                })
+            });
         let ids = (&server.system_identifier, &self.candidate.system_identifier);
         let same = matches!(ids, (Some(candidate_value), Some(other)) if candidate_value == other);
         let differs = (!same).then(|| {
-            let measured = format!("system identifiers of {other} and {} do not match", self.candidate_name());
-            Rule::Clusters.permanent(measured).limit("all members must be copies of the same primary")
+            let measured = format!(
+                "system identifiers of {other} and {} do not match",
+                self.candidate_name()
+            );
+            Rule::Clusters
+                .permanent(measured)
+                .limit("all members must be copies of the same primary")
         });
-        let has_diverged = server.timeline() < self.candidate.timeline() && server.wal_end() > self.candidate.wal_end();
-        let diverged = has_diverged.then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));
+        let has_diverged = server.timeline() < self.candidate.timeline()
+            && server.wal_end() > self.candidate.wal_end();
+        let diverged = has_diverged
+            .then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));
         too_low.chain(differs).chain(diverged).collect()
     }
 
     /// Whether the standbys use replication slots.
     fn uses_slots(&self) -> bool {
-        self.members()
-            .any(|(_, server)| server.settings.primary_slot_name.as_deref().is_some_and(|name| !name.is_empty()))
+        self.members().any(|(_, server)| {
+            server
+                .settings
+                .primary_slot_name
+                .as_deref()
+                .is_some_and(|name| !name.is_empty())
+        })
     }
 
     /// Returns the name of a member's slot on the candidate; empty if the standbys use no slots.
     pub(super) fn slot(&self, pod: &str) -> String {
-        if self.uses_slots() { pod.replace('-', "_") } else { String::new() }
+        if self.uses_slots() {
+            pod.replace('-', "_")
+        } else {
+            String::new()
+        }
     }
 
     /// Whether commits on the candidate would wait for missing standbys.
     pub(super) fn blocks_commits(&self) -> bool {
-        let setting = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default();
+        let setting = self
+            .candidate
+            .settings
+            .synchronous_standby_names
+            .as_deref()
+            .unwrap_or_default();
         let named = names::parse_standby_names(setting);
         if named.is_empty() {
             return false;
         }
-        let is_listed =
-            |pod: &str| named.iter().any(|name| name == "*" || name == pod || *name == pod.replace('-', "_"));
-        let matching = self.siblings.iter().filter(|(member, _)| is_listed(&member.pod.name)).count();
+        let is_listed = |pod: &str| {
+            named
+                .iter()
+                .any(|name| name == "*" || name == pod || *name == pod.replace('-', "_"))
+        };
+        let matching = self
+            .siblings
+            .iter()
+            .filter(|(member, _)| is_listed(&member.pod.name))
+            .count();
         matching < crate::engines::postgres::sync::required_standbys(setting) as usize
     }
 
     pub(super) fn promotion(&self) -> Promotion {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        let port = self.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
+        let port = self
+            .candidate
+            .settings
+            .port
+            .clone()
+            .unwrap_or_else(|| "5432".to_owned());
         let address = (to.host.clone().unwrap_or_default(), port);
-        let absent: Vec<&str> =
-            [from].into_iter().chain(self.request.unreachable.iter().map(PodName::as_str)).collect();
-        let members = self.siblings.iter().map(|(member, _)| member.pod.name.as_str()).chain(absent.iter().copied());
-        let mut slots: Vec<String> = members.map(|pod| self.slot(pod)).filter(|slot| !slot.is_empty()).collect();
-        slots.retain(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name));
+        let absent: Vec<&str> = [from]
+            .into_iter()
+            .chain(self.request.unreachable.iter().map(PodName::as_str))
+            .collect();
+        let members = self
+            .siblings
+            .iter()
+            .map(|(member, _)| member.pod.name.as_str())
+            .chain(absent.iter().copied());
+        let mut slots: Vec<String> = members
+            .map(|pod| self.slot(pod))
+            .filter(|slot| !slot.is_empty())
+            .collect();
+        slots.retain(|name| {
+            !self
+                .candidate
+                .slots
+                .iter()
+                .any(|slot| slot.slot_name == *name)
+        });
         let loss = self.data_loss();
-        let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
+        let mut notes =
+            vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
         if self.blocks_commits() {
             notes.push(format!(
-                "commits on {} would wait for missing standbys: the failover clears synchronous_standby_names; set it again \
-                 when all members have rejoined",
+                "commits on {} would wait for missing standbys: the failover clears \
+                 synchronous_standby_names; set it again when all members have rejoined",
                 to.pod.name
             ));
         }
-        if self.candidate.settings.synchronous_standby_names.as_deref().is_none_or(str::is_empty)
+        if self
+            .candidate
+            .settings
+            .synchronous_standby_names
+            .as_deref()
+            .is_none_or(str::is_empty)
             && self.request.exchange.is_none()
         {
             notes.push(format!(
-                "commits on {} wait for no standby: if those on {from} did, set synchronous_standby_names",
+                "commits on {} wait for no standby: if those on {from} did, set \
+                 synchronous_standby_names",
                 to.pod.name
             ));
         }
         let retention_note = (self.uses_slots() && self.request.exchange.is_none()).then(|| {
-            format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
+            format!(
+                "{} retains WAL for {} in the meantime: watch the free disk space",
+                to.pod.name,
+                list(&absent)
+            )
         });
-        let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
+        let clear_sync_standbys = self
+            .blocks_commits()
+            .then(|| steps::set_synchronous_standby_names(to, ""));
         let mut rejoin = rejoin(from, to, self.candidate, &address, &self.slot(from));
-        if let (Some(wal_end), Known::Value(commits), false) =
-            (self.candidate.wal_end(), &loss.transactions, self.request.accepted_loss == Some(AcceptedLoss::Any))
-        {
-            rejoin.operation.arguments.extend([wal_end.to_string(), commits.to_string()]);
+        if let (Some(wal_end), Known::Value(commits), false) = (
+            self.candidate.wal_end(),
+            &loss.transactions,
+            self.request.accepted_loss == Some(AcceptedLoss::Any),
+        ) {
+            rejoin
+                .operation
+                .arguments
+                .extend([wal_end.to_string(), commits.to_string()]);
         }
-        rejoin.rejoined_when.extend(self.request.unreachable.is_empty().then(|| steps::all_stream_from(&to.pod.name)));
+        rejoin.rejoined_when.extend(
+            self.request
+                .unreachable
+                .is_empty()
+                .then(|| steps::all_stream_from(&to.pod.name)),
+        );
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
             notes,
             interim_notes: Vec::from_iter(retention_note),
-            before: steps::create_slots(to, &slots).into_iter().chain(clear_sync_standbys).collect(),
+            before: steps::create_slots(to, &slots)
+                .into_iter()
+                .chain(clear_sync_standbys)
+                .collect(),
             promote: vec![steps::promote_without_primary(self.request, from)],
             after: self
                 .siblings
                 .iter()
-                .map(|(member, _)| steps::replicate_from(member, &to.pod.name, &address, &self.slot(&member.pod.name)))
+                .map(|(member, _)| {
+                    steps::replicate_from(
+                        member,
+                        &to.pod.name,
+                        &address,
+                        &self.slot(&member.pod.name),
+                    )
+                })
                 .collect(),
             verify_write: steps::verify_write(self.request, &address.1),
             loss: Some(loss),
@@ -208,31 +333,67 @@ impl Failover<'_> {
     }
 
     fn limit_loss(&self) -> Option<Rejoin> {
-        let limit = if let Some(AcceptedLoss::Bytes(limit)) = self.request.accepted_loss { limit } else { 0 };
-        let (timeline, limit) =
-            (self.candidate.timeline()?.to_string(), limit.min(i64::MAX.unsigned_abs()).to_string());
-        let operation =
-            operations::LIMIT_DATA_LOSS.with(&[self.candidate.settings.data_directory.as_deref()?, &timeline, &limit]);
-        let input = self.request.candidate.process(operations::WAL_END.with(&[]));
-        Some(Rejoin::measuring(self.failed_primary.pod.as_str(), operation, input))
+        let limit = if let Some(AcceptedLoss::Bytes(limit)) = self.request.accepted_loss {
+            limit
+        } else {
+            0
+        };
+        let (timeline, limit) = (
+            self.candidate.timeline()?.to_string(),
+            limit.min(i64::MAX.unsigned_abs()).to_string(),
+        );
+        let operation = operations::LIMIT_DATA_LOSS.with(&[
+            self.candidate.settings.data_directory.as_deref()?,
+            &timeline,
+            &limit,
+        ]);
+        let input = self
+            .request
+            .candidate
+            .process(operations::WAL_END.with(&[]));
+        Some(Rejoin::measuring(
+            self.failed_primary.pod.as_str(),
+            operation,
+            input,
+        ))
     }
 
     /// Returns the unreplicated WAL and transactions, if measurable.
     pub(in crate::engines) fn data_loss(&self) -> DataLoss {
-        let age = self.candidate.replay_age_ms.and_then(|age| u64::try_from(age).ok());
-        let estimate =
-            age.map(|age| format!("the last transaction on {} is {} s old", self.candidate_name(), age / 1000));
+        let age = self
+            .candidate
+            .replay_age_ms
+            .and_then(|age| u64::try_from(age).ok());
+        let estimate = age.map(|age| {
+            format!(
+                "the last transaction on {} is {} s old",
+                self.candidate_name(),
+                age / 1000
+            )
+        });
         let read = |text: &str| {
-            serde_json::from_str::<MeasuredLoss>(text).map_err(|error| answer::one_line(&error.to_string()))
+            serde_json::from_str::<MeasuredLoss>(text)
+                .map_err(|error| answer::one_line(&error.to_string()))
         };
         let loss = match self.measured_loss(DATA_LOSS_PROBE).and_then(read) {
-            Ok(MeasuredLoss { from, end: Some(end), commits, waldump_message: _ }) => {
+            Ok(MeasuredLoss {
+                from,
+                end: Some(end),
+                commits,
+                waldump_message: _,
+            }) => {
                 // The candidate may have received more WAL since.
                 let wal_end = self.candidate.wal_end().unwrap_or(from).max(from);
                 let bytes = Known::Value(end.0.saturating_sub(wal_end.0));
-                DataLoss { bytes, transactions: Known::Value(commits), estimate: None }
+                DataLoss {
+                    bytes,
+                    transactions: Known::Value(commits),
+                    estimate: None,
+                }
             }
-            Ok(MeasuredLoss { waldump_message, .. }) => {
+            Ok(MeasuredLoss {
+                waldump_message, ..
+            }) => {
                 let (pod, message) = (&self.failed_primary.pod, answer::one_line(&waldump_message));
                 DataLoss::unknown(format!("end of WAL on {pod} not found: {message}"))
             }
@@ -243,10 +404,27 @@ impl Failover<'_> {
 }
 
 /// How the failed primary `from` becomes a standby of `to`, using `slot` unless it is empty.
-pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(String, String), slot: &str) -> Rejoin {
+pub(super) fn rejoin(
+    from: &str,
+    to: &MemberServer,
+    server: &Server,
+    address: &(String, String),
+    slot: &str,
+) -> Rejoin {
     Rejoin {
-        description: format!("rewind {from} to {} in a helper pod (pg_rewind), or re-clone it", to.pod.name),
-        operation: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
+        description: format!(
+            "rewind {from} to {} in a helper pod (pg_rewind), or re-clone it",
+            to.pod.name
+        ),
+        operation: steps::rejoin(
+            server
+                .settings
+                .data_directory
+                .as_deref()
+                .unwrap_or_default(),
+            address,
+            slot,
+        ),
         input: Some(to.process(steps::conninfo(address, from))),
         port: address.1.parse().ok(),
         timeout: RECLONE_TIMEOUT,
@@ -258,9 +436,15 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(
 
 /// Describes the data loss of a failover.
 pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
-    let estimate = loss.estimate.as_ref().map(|estimate| format!("; {estimate}")).unwrap_or_default();
+    let estimate = loss
+        .estimate
+        .as_ref()
+        .map(|estimate| format!("; {estimate}"))
+        .unwrap_or_default();
     match (&loss.bytes, &loss.transactions) {
-        (Known::Value(0), _) => format!("failover from {from} without data loss: {to} has all of its WAL"),
+        (Known::Value(0), _) => {
+            format!("failover from {from} without data loss: {to} has all of its WAL")
+        }
         (Known::Value(bytes), Known::Value(transactions)) => {
             let wal = crate::phrase::bytes(*bytes);
             let discarded = match transactions {
@@ -271,7 +455,8 @@ pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLo
         }
         (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
             format!(
-                "failover discards any unreplicated transactions on {from}; the amount cannot be measured ({why}){estimate}"
+                "failover discards any unreplicated transactions on {from}; the amount cannot be \
+                 measured ({why}){estimate}"
             )
         }
     }
@@ -285,8 +470,14 @@ fn streams_from_non_candidate(server: &Server, candidate: &str) -> bool {
     })
 }
 
-/// Right before the promotion: no standby streams from the old primary or has more WAL, and the candidate has replayed all received WAL.
-pub(super) fn ready_to_promote(pod: &str, candidate: &Server, from: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+/// Right before the promotion: no standby streams from the old primary or has more WAL, and the
+/// candidate has replayed all received WAL.
+pub(super) fn ready_to_promote(
+    pod: &str,
+    candidate: &Server,
+    from: &str,
+    probed_pods: &ProbedPods<'_>,
+) -> Verdict {
     if !candidate.in_recovery {
         return Verdict::broken(format!("{pod} already accepts writes"));
     }
@@ -294,7 +485,10 @@ pub(super) fn ready_to_promote(pod: &str, candidate: &Server, from: &str, probed
         return Verdict::unknown(format!("WAL position of {pod} is unknown"));
     };
     let others = probed_pods.except(pod).filter(|other| other.name() != from);
-    for (name, server) in others.map(|other| (other.name(), other.answer())).chain([(pod, Ok(candidate))]) {
+    for (name, server) in others
+        .map(|other| (other.name(), other.answer()))
+        .chain([(pod, Ok(candidate))])
+    {
         match server {
             Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
             Ok(server) if streams_from_non_candidate(server, pod) => {
@@ -303,15 +497,22 @@ pub(super) fn ready_to_promote(pod: &str, candidate: &Server, from: &str, probed
             Ok(server) if server.wal_end().and(server.timeline()).is_none() => {
                 return Verdict::unknown(format!("WAL position of {name} is unknown"));
             }
-            Ok(server) if (server.timeline(), server.wal_end()) > (candidate.timeline(), Some(wal_end)) => {
-                return Verdict::broken(format!("{name} has more WAL than {pod}: promote {name} instead"));
+            Ok(server)
+                if (server.timeline(), server.wal_end())
+                    > (candidate.timeline(), Some(wal_end)) =>
+            {
+                return Verdict::broken(format!(
+                    "{name} has more WAL than {pod}: promote {name} instead"
+                ));
             }
             Ok(_) => {}
         }
     }
     // The last record is incomplete if the primary failed while sending it. It is never replayed.
     if replayed < wal_end && candidate.replay_idle != Some(true) {
-        return Verdict::not_yet(format!("{pod} has replayed WAL up to {replayed}, received up to {wal_end}"));
+        return Verdict::not_yet(format!(
+            "{pod} has replayed WAL up to {replayed}, received up to {wal_end}"
+        ));
     }
     Verdict::Holds
 }

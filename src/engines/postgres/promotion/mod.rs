@@ -50,13 +50,16 @@ impl Replication for Server {
         } else {
             switchover.promotion()
         };
-        promotion.objections.extend(check_unlogged_tables(switchover.answers));
+        promotion
+            .objections
+            .extend(check_unlogged_tables(switchover.answers));
         promotion
     }
 
     fn failover(failover: &Failover<'_>) -> Promotion {
         if repmgr::is_active(failover.answers) {
-            let hint = "it does so within a minute if it sees a majority of the registered nodes; otherwise bring a member back";
+            let hint = "it does so within a minute if it sees a majority of the registered nodes; \
+                        otherwise bring a member back";
             return Promotion::none(
                 "repmgrd runs the failover",
                 "a member that it has not promoted would restart as a standby",
@@ -82,7 +85,9 @@ pub(in crate::engines) fn measure_data_loss(
 ) -> Option<Probe> {
     match &request.old_primary {
         OldPrimary::Healthy(primary) => Some(unlogged::probe(primary)),
-        OldPrimary::Failed(failed) => failover::measure_data_loss(answers, &request.candidate, failed.server.as_ref()?),
+        OldPrimary::Failed(failed) => {
+            failover::measure_data_loss(answers, &request.candidate, failed.server.as_ref()?)
+        }
     }
 }
 
@@ -92,22 +97,41 @@ impl Switchover<'_> {
         let from = &self.from.pod.name;
         let major = self.primary.major();
         if !major.is_some_and(|major| FAST_PATH_MAJORS.contains(&major)) {
-            return (false, format!("{from} must restart first: this PostgreSQL version was only tested that way"));
+            return (
+                false,
+                format!(
+                    "{from} must restart first: this PostgreSQL version was only tested that way"
+                ),
+            );
         }
         match self.request.path {
-            SwitchoverPath::Safe => {
-                (false, format!("--wait-for-restart always: {from} must restart as a standby first"))
-            }
-            SwitchoverPath::Fast => (true, format!("--wait-for-restart never: not waiting for {from} to restart")),
-            SwitchoverPath::Auto if self.request.restart_is_safe => {
-                (true, format!("pods of this revision have restarted as standbys before: not waiting for {from}"))
-            }
-            SwitchoverPath::Auto if self.keeps_standby_signal() => {
-                (true, format!("the image's entrypoint keeps standby.signal: not waiting for {from} to restart"))
-            }
-            SwitchoverPath::Auto => {
-                (false, format!("{from} must restart as a standby first: not yet verified for this revision"))
-            }
+            SwitchoverPath::Safe => (
+                false,
+                format!("--wait-for-restart always: {from} must restart as a standby first"),
+            ),
+            SwitchoverPath::Fast => (
+                true,
+                format!("--wait-for-restart never: not waiting for {from} to restart"),
+            ),
+            SwitchoverPath::Auto if self.request.restart_is_safe => (
+                true,
+                format!(
+                    "pods of this revision have restarted as standbys before: not waiting for \
+                     {from}"
+                ),
+            ),
+            SwitchoverPath::Auto if self.keeps_standby_signal() => (
+                true,
+                format!(
+                    "the image's entrypoint keeps standby.signal: not waiting for {from} to restart"
+                ),
+            ),
+            SwitchoverPath::Auto => (
+                false,
+                format!(
+                    "{from} must restart as a standby first: not yet verified for this revision"
+                ),
+            ),
         }
     }
 
@@ -116,39 +140,70 @@ impl Switchover<'_> {
         let until = format!("until {} has restarted", self.from.pod.name);
         match &self.request.restart_backoff {
             Known::Value(0) => format!("{until}, about 2 s"),
-            Known::Value(_) if self.request.replace_pod.is_some() => format!("{until} in a new pod, about 10 s"),
+            Known::Value(_) if self.request.replace_pod.is_some() => {
+                format!("{until} in a new pod, about 10 s")
+            }
             Known::Value(seconds) => {
-                format!("{until}, about {} s: it restarted recently, so its kubelet delays the restart", seconds + 2)
+                format!(
+                    "{until}, about {} s: it restarted recently, so its kubelet delays the restart",
+                    seconds + 2
+                )
             }
             Known::Unknown(why) => format!("{until}, 2 s to 5 min: {why}"),
         }
     }
 
-    /// Whether the container starts with the official image's entrypoint, which keeps `standby.signal`.
+    /// Whether the container starts with the official image's entrypoint, which keeps
+    /// `standby.signal`.
     fn keeps_standby_signal(&self) -> bool {
         let containers = &self.request.workload.template.containers;
-        let container = containers.iter().find(|container| container.name == self.from.container);
-        container.is_some_and(|container| container.image_base() == "postgres" && container.uses_image_entrypoint)
+        let container = containers
+            .iter()
+            .find(|container| container.name == self.from.container);
+        container.is_some_and(|container| {
+            container.image_base() == "postgres" && container.uses_image_entrypoint
+        })
     }
 
     fn promotion(&self) -> Promotion {
         let (fast, why) = self.choose_path();
-        let SyncStandbys { required, siblings, old_primary, .. } = self.future_sync_standbys();
+        let SyncStandbys {
+            required,
+            siblings,
+            old_primary,
+            ..
+        } = self.future_sync_standbys();
         let (pause, steps_until_commits) = if !fast {
-            (self.describe_write_pause(), if required > old_primary { self.siblings.len() + 1 } else { 0 })
+            (
+                self.describe_write_pause(),
+                if required > old_primary {
+                    self.siblings.len() + 1
+                } else {
+                    0
+                },
+            )
         } else if required == 0 {
             ("for about half a second".to_owned(), 0)
         } else {
             let reconnected = usize::from(self.request.replace_pod.is_some()) + self.siblings.len();
             if required <= siblings {
-                ("until the synchronous standbys have reconnected, about 2 s".to_owned(), reconnected)
+                (
+                    "until the synchronous standbys have reconnected, about 2 s".to_owned(),
+                    reconnected,
+                )
             } else if self.request.replace_pod.is_some() {
                 (
-                    format!("for a synchronous standby until {} has a new pod, about 10 s", self.from.pod.name),
+                    format!(
+                        "for a synchronous standby until {} has a new pod, about 10 s",
+                        self.from.pod.name
+                    ),
                     reconnected + 1,
                 )
             } else {
-                (format!("for a synchronous standby {}", self.describe_write_pause()), reconnected + 1)
+                (
+                    format!("for a synchronous standby {}", self.describe_write_pause()),
+                    reconnected + 1,
+                )
             }
         };
         Promotion {
@@ -159,7 +214,11 @@ impl Switchover<'_> {
             interim_notes: eligibility::interim_notes(self, fast),
             before: steps::before(self, fast),
             fence: if fast { Vec::new() } else { steps::stop(self) },
-            promote: vec![if fast { steps::stop_and_promote(self) } else { steps::promote_after_fencing(self) }],
+            promote: vec![if fast {
+                steps::stop_and_promote(self)
+            } else {
+                steps::promote_after_fencing(self)
+            }],
             after: steps::after(self, fast),
             steps_until_commits,
             verify_write: steps::verify_write(self.request, &steps::candidate_address(self).1),

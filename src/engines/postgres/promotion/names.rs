@@ -17,25 +17,50 @@ pub(super) struct SyncStandbys {
 }
 
 impl Switchover<'_> {
-    /// Returns the candidate's `application_name` on the primary; `None` if it is empty or the default `walreceiver`.
+    /// Returns the candidate's `application_name` on the primary; `None` if it is empty or the
+    /// default `walreceiver`.
     pub(super) fn application_name(&self) -> Option<&str> {
         let probed = self.probed_pod(&self.request.candidate)?;
         let row = self.primary.standbys.iter().find(|row| {
-            row.application_name.as_deref().is_some_and(|name| probed.has_name(name))
-                || row.client_addr.as_deref().is_some_and(|address| probed.has_address(address))
+            row.application_name
+                .as_deref()
+                .is_some_and(|name| probed.has_name(name))
+                || row
+                    .client_addr
+                    .as_deref()
+                    .is_some_and(|address| probed.has_address(address))
         })?;
-        row.application_name.as_deref().filter(|name| !name.is_empty() && *name != "walreceiver")
+        row.application_name
+            .as_deref()
+            .filter(|name| !name.is_empty() && *name != "walreceiver")
     }
 
     pub(super) fn future_sync_standbys(&self) -> SyncStandbys {
         let current = || self.candidate.settings.synchronous_standby_names.clone();
-        let setting = self.new_synchronous_standby_names().or_else(current).unwrap_or_default();
+        let setting = self
+            .new_synchronous_standby_names()
+            .or_else(current)
+            .unwrap_or_default();
         let names = parse_standby_names(&setting);
-        let is_named = |name: &str| names.iter().any(|one| one == "*" || one.eq_ignore_ascii_case(name));
-        let connected = self.primary.standbys.iter().filter_map(|row| row.application_name.as_deref());
-        let siblings = connected.filter(|name| self.application_name() != Some(*name) && is_named(name)).count();
+        let is_named = |name: &str| {
+            names
+                .iter()
+                .any(|one| one == "*" || one.eq_ignore_ascii_case(name))
+        };
+        let connected = self
+            .primary
+            .standbys
+            .iter()
+            .filter_map(|row| row.application_name.as_deref());
+        let siblings = connected
+            .filter(|name| self.application_name() != Some(*name) && is_named(name))
+            .count();
         SyncStandbys {
-            required: if names.is_empty() { 0 } else { required_standbys(&setting) as usize },
+            required: if names.is_empty() {
+                0
+            } else {
+                required_standbys(&setting) as usize
+            },
             siblings: siblings.min(self.siblings.len()),
             old_primary: usize::from(is_named(&self.old_primary_application_name())),
             setting,
@@ -54,50 +79,91 @@ impl Switchover<'_> {
     /// Returns the slot for the old primary; `None` if the standbys use no slots.
     pub(super) fn old_primary_slot(&self) -> Option<String> {
         let uses_slot = |server: &Server| server.slot().is_some();
-        let any = uses_slot(self.candidate) || self.siblings.iter().any(|(_, server)| uses_slot(server));
+        let any =
+            uses_slot(self.candidate) || self.siblings.iter().any(|(_, server)| uses_slot(server));
         any.then(|| self.from.pod.name.replace('-', "_"))
     }
 
     /// Lists the slots that still have to be created on the candidate.
     pub(super) fn missing_slots(&self) -> Vec<String> {
-        let siblings = self.siblings.iter().filter_map(|(_, server)| server.slot().map(str::to_owned));
+        let siblings = self
+            .siblings
+            .iter()
+            .filter_map(|(_, server)| server.slot().map(str::to_owned));
         let required = self.old_primary_slot().into_iter().chain(siblings);
-        required.filter(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name)).collect()
+        required
+            .filter(|name| {
+                !self
+                    .candidate
+                    .slots
+                    .iter()
+                    .any(|slot| slot.slot_name == *name)
+            })
+            .collect()
     }
 
-    /// Lists the members' slots on the old primary: after the switchover they are inactive and would retain WAL indefinitely.
+    /// Lists the members' slots on the old primary: after the switchover they are inactive and
+    /// would retain WAL indefinitely.
     pub(super) fn obsolete_slots(&self) -> Vec<String> {
-        let member_slots =
-            self.candidate.slot().into_iter().chain(self.siblings.iter().filter_map(|(_, server)| server.slot()));
-        let exists_on_primary = |name: &&str| self.primary.slots.iter().any(|slot| slot.slot_name == **name);
-        member_slots.filter(exists_on_primary).map(str::to_owned).collect()
+        let member_slots = self
+            .candidate
+            .slot()
+            .into_iter()
+            .chain(self.siblings.iter().filter_map(|(_, server)| server.slot()));
+        let exists_on_primary = |name: &&str| {
+            self.primary
+                .slots
+                .iter()
+                .any(|slot| slot.slot_name == **name)
+        };
+        member_slots
+            .filter(exists_on_primary)
+            .map(str::to_owned)
+            .collect()
     }
 
-    /// Returns the host name under which standbys reach the candidate. It has the domain that the candidate uses for its
-    /// primary, so that certificates match.
+    /// Returns the host name under which standbys reach the candidate. It has the domain that the
+    /// candidate uses for its primary, so that certificates match.
     pub(super) fn host(&self) -> Option<String> {
         let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
-        let upstream = self.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.sender_host.as_deref());
+        let upstream = self
+            .candidate
+            .wal_receiver
+            .as_ref()
+            .and_then(|receiver| receiver.sender_host.as_deref());
         let own = self.request.candidate.host.as_deref();
         // The governing Service differs if the members are in different StatefulSets.
         let in_same_domain = || {
             let old_service_and_domain = upstream?.strip_prefix(old.as_str())?.strip_prefix('.')?;
             let mut labels: Vec<&str> = old_service_and_domain.split('.').collect();
-            labels[0] = own.and_then(|host| host.split('.').nth(1)).unwrap_or(labels[0]);
+            labels[0] = own
+                .and_then(|host| host.split('.').nth(1))
+                .unwrap_or(labels[0]);
             Some(format!("{new}.{}", labels.join(".")))
         };
         in_same_domain().or_else(|| own.map(str::to_owned))
     }
 
-    /// Returns `synchronous_standby_names` for the new roles, with the old primary in place of the candidate. `None` if the
-    /// candidate has that value already.
+    /// Returns `synchronous_standby_names` for the new roles, with the old primary in place of the
+    /// candidate. `None` if the candidate has that value already.
     pub(super) fn new_synchronous_standby_names(&self) -> Option<String> {
-        let setting = self.primary.settings.synchronous_standby_names.as_deref()?.trim();
+        let setting = self
+            .primary
+            .settings
+            .synchronous_standby_names
+            .as_deref()?
+            .trim();
         let new = match self.application_name() {
             Some(name) => replace_standby_name(setting, name, &self.old_primary_application_name()),
             None => setting.to_owned(),
         };
-        let current = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default().trim();
+        let current = self
+            .candidate
+            .settings
+            .synchronous_standby_names
+            .as_deref()
+            .unwrap_or_default()
+            .trim();
         (current != new).then_some(new)
     }
 }
@@ -105,22 +171,29 @@ impl Switchover<'_> {
 /// Replaces one standby name in a `synchronous_standby_names` value.
 fn replace_standby_name(setting: &str, from: &str, to: &str) -> String {
     let plain = |name: &str| {
-        name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        name.bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
             && !name.starts_with(|first: char| first.is_ascii_digit())
     };
-    let replacement = if plain(to) { to.to_owned() } else { format!("\"{}\"", to.replace('"', "\"\"")) };
+    let replacement = if plain(to) {
+        to.to_owned()
+    } else {
+        format!("\"{}\"", to.replace('"', "\"\""))
+    };
     let mut out = String::new();
     let mut rest = setting;
     while let Some(first) = rest.chars().next() {
         let length = if first == '"' {
             rest[1..].find('"').map_or(rest.len(), |end| end + 2)
         } else if first.is_ascii_alphanumeric() || first == '_' {
-            rest.find(|letter: char| !(letter.is_ascii_alphanumeric() || letter == '_')).unwrap_or(rest.len())
+            rest.find(|letter: char| !(letter.is_ascii_alphanumeric() || letter == '_'))
+                .unwrap_or(rest.len())
         } else {
             first.len_utf8()
         };
         let (word, after) = rest.split_at(length);
-        let matches = word == from || word.eq_ignore_ascii_case(from) || word.trim_matches('"') == from;
+        let matches =
+            word == from || word.eq_ignore_ascii_case(from) || word.trim_matches('"') == from;
         out.push_str(if matches { &replacement } else { word });
         rest = after;
     }
@@ -133,7 +206,10 @@ pub(super) fn parse_standby_names(setting: &str) -> Vec<String> {
         Some((_, rest)) => rest.trim_end().trim_end_matches(')'),
         None => setting,
     };
-    list.split(',').map(|name| name.trim().trim_matches('"').to_owned()).filter(|name| !name.is_empty()).collect()
+    list.split(',')
+        .map(|name| name.trim().trim_matches('"').to_owned())
+        .filter(|name| !name.is_empty())
+        .collect()
 }
 
 #[cfg(test)]
@@ -145,7 +221,12 @@ mod tests {
         for (setting, from, to, new) in [
             ("ANY 1 (db_1, db_2)", "db_1", "db_0", "ANY 1 (db_0, db_2)"),
             ("db_1,db_2", "db_1", "db_0", "db_0,db_2"),
-            ("FIRST 1 (\"db-1\", \"db-10\")", "db-1", "db-0", "FIRST 1 (\"db-0\", \"db-10\")"),
+            (
+                "FIRST 1 (\"db-1\", \"db-10\")",
+                "db-1",
+                "db-0",
+                "FIRST 1 (\"db-0\", \"db-10\")",
+            ),
             ("*", "db_1", "db_0", "*"),
             ("2 (db_1, db_11)", "db_1", "db-0", "2 (\"db-0\", db_11)"),
             ("DB_1", "db_1", "db_0", "db_0"),
@@ -157,7 +238,10 @@ mod tests {
 
     #[test]
     fn standby_names_are_parsed() {
-        assert_eq!(parse_standby_names("ANY 1 (db_1, \"db-2\")"), ["db_1", "db-2"]);
+        assert_eq!(
+            parse_standby_names("ANY 1 (db_1, \"db-2\")"),
+            ["db_1", "db-2"]
+        );
         assert_eq!(parse_standby_names("a, b"), ["a", "b"]);
         assert_eq!(parse_standby_names("*"), ["*"]);
         assert_eq!(parse_standby_names(""), [""; 0]);

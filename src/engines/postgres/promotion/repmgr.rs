@@ -1,4 +1,5 @@
-//! A switchover under repmgr. Its own one needs SSH, so repmgrd is made to elect the candidate when the primary has shut down.
+//! A switchover under repmgr. Its own one needs SSH, so repmgrd is made to elect the candidate when
+//! the primary has shut down.
 //!
 //! ```text
 //! before   every repmgrd is active, and prefers the candidate; the proxy knows the candidate
@@ -12,43 +13,69 @@ use super::steps::{self, REPLICATION_TIMEOUT};
 use super::{Switchover, eligibility};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
-use crate::engine::{FailoverManager, Handover, MemberServer, ProbeAnswers, Promotion, Rebuild, Redirect};
+use crate::engine::{
+    FailoverManager, Handover, MemberServer, ProbeAnswers, Promotion, Rebuild, Redirect,
+};
 use crate::engines::postgres::operations;
 use crate::plan::{AppliedWhen, Step, Timeout, Undo};
 
 /// Timeout for an election, and for a proxy to notice it. Both have intervals of their own.
 const ELECTION_TIMEOUT: Timeout = Timeout::seconds(300);
 
-pub(in crate::engines::postgres) const MANAGER: FailoverManager =
-    FailoverManager { is_active, ..FailoverManager::NONE };
+pub(in crate::engines::postgres) const MANAGER: FailoverManager = FailoverManager {
+    is_active,
+    ..FailoverManager::NONE
+};
 
 pub(super) fn is_active(answers: &ProbeAnswers<'_>) -> bool {
-    let mut variables = answers.pods.iter().flat_map(|pod| &pod.containers).flat_map(|container| &container.env_names);
+    let mut variables = answers
+        .pods
+        .iter()
+        .flat_map(|pod| &pod.containers)
+        .flat_map(|container| &container.env_names);
     variables.any(|name| name.starts_with("REPMGR_"))
 }
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (switchover.request, switchover.from, &switchover.request.candidate);
+    let (request, from, to) = (
+        switchover.request,
+        switchover.from,
+        &switchover.request.candidate,
+    );
     let (primary, candidate) = (&from.pod.name, &to.pod.name);
     let port = steps::candidate_address(switchover).1;
-    let reading =
-        |effect| Step::idempotent(effect, Undo::NotNeeded { why: "it only reads".to_owned() }, REPLICATION_TIMEOUT);
-    let daemons =
-        switchover.replicas().map(|(member, _)| {
-            reading(member.poll(
-                format!("check that repmgrd is active on {}", member.pod.name),
-                operations::CHECK_REPMGRD.with(&[]),
-            ))
-        });
+    let reading = |effect| {
+        Step::idempotent(
+            effect,
+            Undo::NotNeeded {
+                why: "it only reads".to_owned(),
+            },
+            REPLICATION_TIMEOUT,
+        )
+    };
+    let daemons = switchover.replicas().map(|(member, _)| {
+        reading(member.poll(
+            format!("check that repmgrd is active on {}", member.pod.name),
+            operations::CHECK_REPMGRD.with(&[]),
+        ))
+    });
     let backend = request.proxy.iter().map(|proxy| {
         reading(from.poll(
             format!("check that service/{proxy} knows {candidate}"),
             operations::CHECK_BACKEND.with(&[proxy, &port, candidate]),
         ))
     });
-    let restore = |on: &MemberServer| on.poll("restore the priorities in repmgr", operations::PREFER_NODE.with(&[]));
+    let restore = |on: &MemberServer| {
+        on.poll(
+            "restore the priorities in repmgr",
+            operations::PREFER_NODE.with(&[]),
+        )
+    };
     let prefer = Step::idempotent(
-        from.command(format!("make repmgrd prefer {candidate}"), operations::PREFER_NODE.with(&[candidate])),
+        from.command(
+            format!("make repmgrd prefer {candidate}"),
+            operations::PREFER_NODE.with(&[candidate]),
+        ),
         Undo::by(restore(from), AppliedWhen::Idempotent, Vec::new()),
         REPLICATION_TIMEOUT,
     );
@@ -56,32 +83,48 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         PromotionCheck::Primary.of(candidate, format!("repmgrd has promoted {candidate}")),
         ELECTION_TIMEOUT,
     );
-    let write = request.proxy.as_ref().map(|host| steps::write_through(to, host, &port));
+    let write = request
+        .proxy
+        .as_ref()
+        .map(|host| steps::write_through(to, host, &port));
     let restored = Step::idempotent(
         restore(to),
-        Undo::NotNeeded { why: "they are the original ones".to_owned() },
+        Undo::NotNeeded {
+            why: "they are the original ones".to_owned(),
+        },
         REPLICATION_TIMEOUT,
     );
-    let followed = switchover
-        .siblings
-        .iter()
-        .map(|(member, _)| wait_until(steps::streams_from(&member.pod.name, candidate), ELECTION_TIMEOUT));
+    let followed = switchover.siblings.iter().map(|(member, _)| {
+        wait_until(
+            steps::streams_from(&member.pod.name, candidate),
+            ELECTION_TIMEOUT,
+        )
+    });
     Promotion {
         objections: eligibility::manager_objections(switchover),
-        summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that the primary is down"
+        summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that \
+                  the primary is down"
             .to_owned(),
         interim_notes: vec![format!("the start script of {primary} may re-clone it")],
         before: daemons.chain(backend).chain([prefer]).collect(),
         promote: vec![elected],
         after: [restored].into_iter().chain(followed).collect(),
         handover: Handover {
-            take_over: Vec::from_iter(write.map(|step| Step { timeout: ELECTION_TIMEOUT, ..step })),
+            take_over: Vec::from_iter(write.map(|step| Step {
+                timeout: ELECTION_TIMEOUT,
+                ..step
+            })),
 
             may_stop: vec![
-                PromotionCheck::ReadyToStop { candidate: candidate.clone() }
-                    .of(primary, format!("{candidate} streams from {primary}")),
+                PromotionCheck::ReadyToStop {
+                    candidate: candidate.clone(),
+                }
+                .of(primary, format!("{candidate} streams from {primary}")),
             ],
-            demote: vec![wait_until(steps::all_stream_from(candidate), Rebuild::TIMEOUT)],
+            demote: vec![wait_until(
+                steps::all_stream_from(candidate),
+                Rebuild::TIMEOUT,
+            )],
             ..Handover::default()
         },
         verify_write: request

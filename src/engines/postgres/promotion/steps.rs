@@ -12,7 +12,8 @@ use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, Wh
 /// Timeout of a command that changes a setting.
 const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it by minutes.
+/// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it
+/// by minutes.
 pub(super) const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the shutdown and of the promotion.
@@ -34,11 +35,23 @@ pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
 /// The promotion runs the candidate's `restore_command` while writes pause.
 pub(super) fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
     let to = &switchover.request.candidate;
-    let description = format!("check that restore_command of {} ends within 2 s", to.pod.name);
+    let description = format!(
+        "check that restore_command of {} ends within 2 s",
+        to.pod.name
+    );
     let effect = to.command(description, operations::TEST_RESTORE_COMMAND.with(&[]));
-    let undo = Undo::NotNeeded { why: "it only asks for a file that does not exist".to_owned() };
-    (switchover.candidate.has_restore_command == Some(true))
-        .then(|| step(effect, AppliedWhen::Idempotent, Vec::new(), undo, SETTING_TIMEOUT))
+    let undo = Undo::NotNeeded {
+        why: "it only asks for a file that does not exist".to_owned(),
+    };
+    (switchover.candidate.has_restore_command == Some(true)).then(|| {
+        step(
+            effect,
+            AppliedWhen::Idempotent,
+            Vec::new(),
+            undo,
+            SETTING_TIMEOUT,
+        )
+    })
 }
 
 /// Creates the slots that the future standbys need on the candidate.
@@ -47,34 +60,60 @@ fn create_missing_slots(switchover: &Switchover<'_>) -> Option<Step> {
 }
 
 /// Creates slots on a standby; they retain WAL from then on.
-pub(in crate::engines::postgres) fn create_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
+pub(in crate::engines::postgres) fn create_slots(
+    to: &MemberServer,
+    names: &[String],
+) -> Option<Step> {
     if names.is_empty() {
         return None;
     }
     let arguments: Vec<&str> = names.iter().map(String::as_str).collect();
 
-    let describe = |verb: &str| format!("{verb} replication {} on {}", slot_names(names), to.pod.name);
+    let describe = |verb: &str| {
+        format!(
+            "{verb} replication {} on {}",
+            slot_names(names),
+            to.pod.name
+        )
+    };
     let drop = to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments));
-    let create = to.command(describe("create"), operations::CREATE_SLOTS.with(&arguments));
+    let create = to.command(
+        describe("create"),
+        operations::CREATE_SLOTS.with(&arguments),
+    );
     let undo = observed_undo(drop, slots_dropped(&to.pod.name, names));
-    Some(Step::observed(create, slots_exist(&to.pod.name, names), undo, SETTING_TIMEOUT))
+    Some(Step::observed(
+        create,
+        slots_exist(&to.pod.name, names),
+        undo,
+        SETTING_TIMEOUT,
+    ))
 }
 
 /// Prepares `synchronous_standby_names` of the candidate for the new roles.
 fn configure_sync_standbys(switchover: &Switchover<'_>) -> Option<Step> {
-    Some(set_synchronous_standby_names(&switchover.request.candidate, &switchover.new_synchronous_standby_names()?))
+    Some(set_synchronous_standby_names(
+        &switchover.request.candidate,
+        &switchover.new_synchronous_standby_names()?,
+    ))
 }
 
 /// Sets `synchronous_standby_names` on a standby; it takes effect with its promotion.
 pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) -> Step {
-    let description = format!("set synchronous_standby_names = '{setting}' on {}", to.pod.name);
+    let description = format!(
+        "set synchronous_standby_names = '{setting}' on {}",
+        to.pod.name
+    );
     let undo_description = format!("restore synchronous_standby_names on {}", to.pod.name);
     step(
         to.command(description, operations::SET_SYNC_STANDBYS.with(&[setting])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::by(
-            to.command(undo_description, operations::RESTORE_SYNC_STANDBYS.with(&[])),
+            to.command(
+                undo_description,
+                operations::RESTORE_SYNC_STANDBYS.with(&[]),
+            ),
             AppliedWhen::Idempotent,
             Vec::new(),
         ),
@@ -87,27 +126,46 @@ fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let show = operations::SHOW_CONNINFO.with(&[]);
     let (host, port) = candidate_address(switchover);
-    let (name, slot) = (switchover.old_primary_application_name(), switchover.old_primary_slot().unwrap_or_default());
+    let (name, slot) = (
+        switchover.old_primary_application_name(),
+        switchover.old_primary_slot().unwrap_or_default(),
+    );
     let path = if fast { "fast" } else { "safe" };
     let configure = operations::CONFIGURE_STANDBY.with(&[&host, &port, &name, &slot, path]);
     let effect = Effect::Pipe {
         from: to.process(show),
         into: from.process(configure),
-        description: format!("configure {} to restart as a standby of {}", from.pod.name, to.pod.name),
+        description: format!(
+            "configure {} to restart as a standby of {}",
+            from.pod.name, to.pod.name
+        ),
     };
     Step::idempotent(effect, restore_primary(from), REJOIN_TIMEOUT)
 }
 
 /// The undo of configuring the primary as a standby.
 pub(super) fn restore_primary(from: &MemberServer) -> Undo {
-    let description = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
-    let primary = PromotionCheck::Primary.of(&from.pod.name, format!("{} is the primary", from.pod.name));
-    Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary])
+    let description = format!(
+        "configure {} as the primary, and restart it if it is a standby",
+        from.pod.name
+    );
+    let primary =
+        PromotionCheck::Primary.of(&from.pod.name, format!("{} is the primary", from.pod.name));
+    Undo::by(
+        from.poll(description, operations::RESTORE_PRIMARY.with(&[])),
+        AppliedWhen::Idempotent,
+        vec![primary],
+    )
 }
 
 /// Returns the candidate's host and port for its future standbys.
 pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String) {
-    let port = switchover.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
+    let port = switchover
+        .candidate
+        .settings
+        .port
+        .clone()
+        .unwrap_or_else(|| "5432".to_owned());
     (switchover.host().unwrap_or_default(), port)
 }
 
@@ -115,26 +173,50 @@ pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String)
 pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let started = switchover.primary.started.unwrap_or_default().to_string();
-    let description = format!("{} is a standby and {} has all of its WAL", from.pod.name, to.pod.name);
-    let why = format!("the undo of the previous step restarts {} as the primary", from.pod.name);
+    let description = format!(
+        "{} is a standby and {} has all of its WAL",
+        from.pod.name, to.pod.name
+    );
+    let why = format!(
+        "the undo of the previous step restarts {} as the primary",
+        from.pod.name
+    );
     let stop = step(
         from.command(
-            format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
+            format!(
+                "shut down PostgreSQL on {}: its standbys receive all WAL first",
+                from.pod.name
+            ),
             operations::STOP.with(switchover.application_name().as_slice()),
         ),
         AppliedWhen::Idempotent,
         vec![
-            PromotionCheck::RestartedAsStandby { candidate: to.pod.name.clone(), started }
-                .of(&from.pod.name, description),
+            PromotionCheck::RestartedAsStandby {
+                candidate: to.pod.name.clone(),
+                started,
+            }
+            .of(&from.pod.name, description),
         ],
         Undo::NotNeeded { why },
         REJOIN_TIMEOUT,
     );
     // Writes are paused, and without a back-off the container restarts faster than a new pod.
-    match switchover.request.replace_pod.clone().filter(|_| switchover.request.restart_backoff.value() != Some(&0)) {
+    match switchover
+        .request
+        .replace_pod
+        .clone()
+        .filter(|_| switchover.request.restart_backoff.value() != Some(&0))
+    {
         Some(replace) => vec![
-            Step { ensures: Vec::new(), ..stop.clone() },
-            Step { ensures: stop.ensures, timeout: stop.timeout, ..replace },
+            Step {
+                ensures: Vec::new(),
+                ..stop.clone()
+            },
+            Step {
+                ensures: stop.ensures,
+                timeout: stop.timeout,
+                ..replace
+            },
         ],
         None => vec![stop],
     }
@@ -147,7 +229,10 @@ pub(super) fn promote_after_fencing(switchover: &Switchover<'_>) -> Step {
 }
 
 pub(super) fn promote(to: &MemberServer) -> Effect {
-    to.command(format!("promote {}", to.pod.name), operations::PROMOTE.with(&[]))
+    to.command(
+        format!("promote {}", to.pod.name),
+        operations::PROMOTE.with(&[]),
+    )
 }
 
 /// Promotes the candidate without a primary, once it has replayed all WAL that it received.
@@ -157,11 +242,15 @@ pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str
         "{} has replayed all received WAL, no standby streams from {from}, no standby has more WAL",
         to.pod.name
     );
-    let received = PromotionCheck::ReadyToPromote { from: from.to_owned() }.of(&to.pod.name, description);
+    let received = PromotionCheck::ReadyToPromote {
+        from: from.to_owned(),
+    }
+    .of(&to.pod.name, description);
     promote_step(to, from, promote(to), vec![received])
 }
 
-/// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's WAL.
+/// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's
+/// WAL.
 pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = Effect::Coordinate {
@@ -172,19 +261,37 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
             from.pod.name, to.pod.name
         ),
     };
-    let description = format!("{} is the primary and {} streams from it", from.pod.name, to.pod.name);
+    let description = format!(
+        "{} is the primary and {} streams from it",
+        from.pod.name, to.pod.name
+    );
     promote_step(
         to,
         &from.pod.name,
         effect,
-        vec![PromotionCheck::ReadyToStop { candidate: to.pod.name.clone() }.of(&from.pod.name, description)],
+        vec![
+            PromotionCheck::ReadyToStop {
+                candidate: to.pod.name.clone(),
+            }
+            .of(&from.pod.name, description),
+        ],
     )
 }
 
-pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
-    let is_primary = PromotionCheck::Primary.of(&to.pod.name, format!("{} is the primary", to.pod.name));
-    let is_standby = PromotionCheck::InRecovery.of(&to.pod.name, format!("{} is a standby", to.pod.name));
-    let description = format!("keep {} as a standby (restart it if necessary)", to.pod.name);
+pub(super) fn promote_step(
+    to: &MemberServer,
+    from: &str,
+    effect: Effect,
+    requires: Vec<Check>,
+) -> Step {
+    let is_primary =
+        PromotionCheck::Primary.of(&to.pod.name, format!("{} is the primary", to.pod.name));
+    let is_standby =
+        PromotionCheck::InRecovery.of(&to.pod.name, format!("{} is a standby", to.pod.name));
+    let description = format!(
+        "keep {} as a standby (restart it if necessary)",
+        to.pod.name
+    );
     let reversal = crate::plan::Reversal {
         effect: to.poll(description, operations::CANCEL_PROMOTION.with(&[])),
         applied_when: AppliedWhen::Idempotent,
@@ -198,24 +305,42 @@ pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requir
         applied_when: AppliedWhen::Observed(is_primary),
         // The command itself ends only after the promotion.
         ensures: Vec::new(),
-        undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
+        undo: Undo::PointOfNoReturn {
+            by: Box::new(reversal),
+            why,
+        },
         timeout: STOP_TIMEOUT,
     }
 }
 
-/// The steps after the promotion: all others stream from the new primary, and obsolete slots are dropped.
+/// The steps after the promotion: all others stream from the new primary, and obsolete slots are
+/// dropped.
 pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
     let address = candidate_address(switchover);
     let to = &switchover.request.candidate.pod.name;
     let siblings = switchover.siblings.iter();
     // On the fast path, clients were redirected before the shutdown.
-    let disconnect = || Some(switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[])));
-    let mut steps = Vec::from_iter(if fast { switchover.request.replace_pod.clone() } else { disconnect() });
-    steps.extend(
-        siblings.map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default())),
-    );
+    let disconnect = || {
+        Some(
+            switchover
+                .from
+                .disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[])),
+        )
+    };
+    let mut steps = Vec::from_iter(if fast {
+        switchover.request.replace_pod.clone()
+    } else {
+        disconnect()
+    });
+    steps.extend(siblings.map(|(member, server)| {
+        replicate_from(member, to, &address, server.slot().unwrap_or_default())
+    }));
     steps.push(wait_for_rejoin(switchover));
-    steps.push(clean_up_standby(switchover.from, &switchover.obsolete_slots(), all_stream_from(to)));
+    steps.push(clean_up_standby(
+        switchover.from,
+        &switchover.obsolete_slots(),
+        all_stream_from(to),
+    ));
     steps
 }
 
@@ -233,13 +358,18 @@ pub(in crate::engines::postgres) fn replicate_from(
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&member.pod.name, to)],
-        Undo::NotNeeded { why: "a standby must replicate from the current primary".to_owned() },
+        Undo::NotNeeded {
+            why: "a standby must replicate from the current primary".to_owned(),
+        },
         REPLICATION_TIMEOUT,
     )
 }
 
 pub(in crate::engines::postgres) fn streams_from(pod: &str, primary: &str) -> Check {
-    PromotionCheck::StreamsFrom { primary: primary.to_owned() }.of(pod, format!("{pod} streams from {primary}"))
+    PromotionCheck::StreamsFrom {
+        primary: primary.to_owned(),
+    }
+    .of(pod, format!("{pod} streams from {primary}"))
 }
 
 /// Waits for the old primary to restart as a standby; if it accepts writes, it is stopped.
@@ -252,7 +382,9 @@ fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&from.pod.name, to)],
-        Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
+        Undo::NotNeeded {
+            why: "waiting changes nothing".to_owned(),
+        },
         REJOIN_TIMEOUT,
     )
 }
@@ -271,36 +403,60 @@ pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
-        Undo::NotNeeded { why: "it is the primary".to_owned() },
+        Undo::NotNeeded {
+            why: "it is the primary".to_owned(),
+        },
         SETTING_TIMEOUT,
     )
 }
 
 /// Removes the temporary settings and the slots `names` from a standby, and waits for `done`.
 pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Check) -> Step {
-    let operation = operations::CLEAN_UP_STANDBY.with(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
+    let operation =
+        operations::CLEAN_UP_STANDBY.with(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    let dropped = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" and {}", slot_names(names))
+    };
     let are_dropped = (!names.is_empty()).then(|| slots_dropped(&from.pod.name, names));
     step(
-        from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), operation),
+        from.command(
+            format!(
+                "remove the temporary read-only setting{dropped} from {}",
+                from.pod.name
+            ),
+            operation,
+        ),
         AppliedWhen::Idempotent,
         are_dropped.into_iter().chain([done]).collect(),
-        Undo::NotNeeded { why: "the switchover is complete".to_owned() },
+        Undo::NotNeeded {
+            why: "the switchover is complete".to_owned(),
+        },
         REPLICATION_TIMEOUT,
     )
 }
 
 /// Tests a write through the Service that clients use.
 pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
-    Some(write_through(request.new_primary(), request.verify_host.as_ref()?, port))
+    Some(write_through(
+        request.new_primary(),
+        request.verify_host.as_ref()?,
+        port,
+    ))
 }
 
 pub(super) fn write_through(to: &MemberServer, host: &str, port: &str) -> Step {
     step(
-        to.poll(format!("test a write through {host}"), operations::VERIFY_WRITE.with(&[host, port])),
+        to.poll(
+            format!("test a write through {host}"),
+            operations::VERIFY_WRITE.with(&[host, port]),
+        ),
         AppliedWhen::Idempotent,
         Vec::new(),
-        Undo::NotNeeded { why: "the test write leaves no data".to_owned() },
+        Undo::NotNeeded {
+            why: "the test write leaves no data".to_owned(),
+        },
         SETTING_TIMEOUT,
     )
 }

@@ -4,11 +4,14 @@ use serde_json::{Value, json};
 
 use super::promotion;
 use crate::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
+    SwitchoverPath,
 };
 use crate::engines::postgres::{ENGINE, server};
 use crate::engines::tests::{pod, probe_stdout, recorded};
-use crate::model::{Allow, ContainerSpec, Known, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload};
+use crate::model::{
+    Allow, ContainerSpec, Known, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload,
+};
 use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo};
 
 /// The state of the three servers, to be modified, and the output of `measure-data-loss.sh`.
@@ -16,7 +19,10 @@ struct Scene([Value; 3], Option<String>);
 
 fn member_server(name: &str) -> MemberServer {
     MemberServer {
-        pod: ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
+        pod: ObjectRef {
+            name: name.to_owned(),
+            uid: format!("uid-{name}").as_str().into(),
+        },
         container: "postgres".into(),
         host: Some(format!("{name}.db.shop.svc")),
     }
@@ -27,7 +33,8 @@ const NAMES: [&str; 3] = ["db-0", "db-1", "db-2"];
 impl Scene {
     fn new() -> Self {
         let state = NAMES.map(|name| {
-            serde_json::from_str(&recorded(&format!("postgres/17/promote-{name}.json"))).expect("a recording")
+            serde_json::from_str(&recorded(&format!("postgres/17/promote-{name}.json")))
+                .expect("a recording")
         });
         Self(state, None)
     }
@@ -41,23 +48,45 @@ impl Scene {
     fn with_answers<T>(&self, f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
         let pods: Vec<Pod> = NAMES.map(pod).to_vec();
         let pods: Vec<&Pod> = pods.iter().collect();
-        let mut outputs: Vec<ProbeOutput> =
-            NAMES.iter().zip(&self.0).map(|(name, state)| probe_stdout(name, server::ID, &state.to_string())).collect();
-        outputs.extend(self.1.iter().map(|loss_output| probe_stdout("db-0", "postgres-remains", loss_output)));
+        let mut outputs: Vec<ProbeOutput> = NAMES
+            .iter()
+            .zip(&self.0)
+            .map(|(name, state)| probe_stdout(name, server::ID, &state.to_string()))
+            .collect();
+        outputs.extend(
+            self.1
+                .iter()
+                .map(|loss_output| probe_stdout("db-0", "postgres-remains", loss_output)),
+        );
         let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
-        f(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+        f(&ProbeAnswers {
+            pods: &pods,
+            outputs: &outputs,
+            topology: &topology,
+        })
     }
 
     fn promotion(&self, path: SwitchoverPath, image: &str) -> Promotion {
         self.promotion_with_backoff(path, image, Known::Value(0))
     }
 
-    fn promotion_with_backoff(&self, path: SwitchoverPath, image: &str, backoff: Known<u64>) -> Promotion {
-        self.promotion_by(OldPrimary::Healthy(member_server("db-0")), path, image, backoff)
+    fn promotion_with_backoff(
+        &self,
+        path: SwitchoverPath,
+        image: &str,
+        backoff: Known<u64>,
+    ) -> Promotion {
+        self.promotion_by(
+            OldPrimary::Healthy(member_server("db-0")),
+            path,
+            image,
+            backoff,
+        )
     }
 
-    /// The failover to db-1 while db-0 does not respond; `remains` is the output of `measure-data-loss.sh`.
+    /// The failover to db-1 while db-0 does not respond; `remains` is the output of
+    /// `measure-data-loss.sh`.
     fn failover(mut self, loss_output: &str, node_ready: bool) -> Promotion {
         self.0[0] = Value::Null;
         self.1 = Some(loss_output.to_owned());
@@ -70,7 +99,12 @@ impl Scene {
             node_ready,
             former_node: None,
         };
-        self.promotion_by(OldPrimary::Failed(failed), SwitchoverPath::Auto, "postgres:17", Known::Value(0))
+        self.promotion_by(
+            OldPrimary::Failed(failed),
+            SwitchoverPath::Auto,
+            "postgres:17",
+            Known::Value(0),
+        )
     }
 
     fn promotion_by(
@@ -121,8 +155,18 @@ impl Scene {
 }
 
 fn step_descriptions(promotion: &Promotion) -> Vec<String> {
-    let Promotion { before, fence, promote, after, .. } = promotion;
-    [before, fence, promote, after].into_iter().flatten().map(|step| step.effect.to_string()).collect()
+    let Promotion {
+        before,
+        fence,
+        promote,
+        after,
+        ..
+    } = promotion;
+    [before, fence, promote, after]
+        .into_iter()
+        .flatten()
+        .map(|step| step.effect.to_string())
+        .collect()
 }
 
 #[test]
@@ -140,8 +184,14 @@ fn the_fast_path_is_used_with_the_official_image() {
             "remove the temporary read-only setting and slots db_1, db_2 from db-0",
         ]
     );
-    assert!(promotion.fence.is_empty() && matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
-    assert!(matches!(promotion.before[1].effect, Effect::Pipe { .. }), "conninfo is held in memory only");
+    assert!(
+        promotion.fence.is_empty()
+            && matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. })
+    );
+    assert!(
+        matches!(promotion.before[1].effect, Effect::Pipe { .. }),
+        "conninfo is held in memory only"
+    );
 }
 
 #[test]
@@ -155,23 +205,39 @@ fn with_other_images_the_old_primary_must_restart_as_a_standby_before_the_promot
         assert_eq!(promotion.fence.len(), fences, "{path:?} {image}");
     }
     let safe = Scene::new().promotion(SwitchoverPath::Safe, "postgres:17");
-    let ensures: Vec<String> = safe.fence[0].ensures.iter().map(ToString::to_string).collect();
+    let ensures: Vec<String> = safe.fence[0]
+        .ensures
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(ensures, ["db-0 is a standby and db-1 has all of its WAL"]);
 }
 
 #[test]
 fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
-    let with_backoff = |path, seconds| Scene::new().promotion_with_backoff(path, "postgres:17", seconds);
+    let with_backoff =
+        |path, seconds| Scene::new().promotion_with_backoff(path, "postgres:17", seconds);
     let safe = with_backoff(SwitchoverPath::Safe, Known::Value(40));
-    assert!(safe.summary.contains("writes pause until db-0 has restarted, about 42 s"), "{safe:?}");
+    assert!(
+        safe.summary
+            .contains("writes pause until db-0 has restarted, about 42 s"),
+        "{safe:?}"
+    );
     let fast = with_backoff(SwitchoverPath::Auto, Known::Value(40));
     assert!(
-        fast.summary.contains("about half a second") && fast.interim_notes[0].contains("in about 40 s"),
+        fast.summary.contains("about half a second")
+            && fast.interim_notes[0].contains("in about 40 s"),
         "{fast:?}"
     );
     let unknown = with_backoff(SwitchoverPath::Safe, Known::Unknown("no status".to_owned()));
-    assert!(unknown.summary.contains("2 s to 5 min: no status"), "{unknown:?}");
-    assert_eq!(with_backoff(SwitchoverPath::Auto, Known::Value(0)).interim_notes, [""; 0]);
+    assert!(
+        unknown.summary.contains("2 s to 5 min: no status"),
+        "{unknown:?}"
+    );
+    assert_eq!(
+        with_backoff(SwitchoverPath::Auto, Known::Value(0)).interim_notes,
+        [""; 0]
+    );
 }
 
 #[test]
@@ -180,7 +246,13 @@ fn the_fast_path_is_not_used_on_untested_versions() {
     for server in 0..3 {
         scene = scene.with(server, "/settings/server_version_num", json!("180001"));
     }
-    assert_eq!(scene.promotion(SwitchoverPath::Fast, "postgres:18").fence.len(), 1);
+    assert_eq!(
+        scene
+            .promotion(SwitchoverPath::Fast, "postgres:18")
+            .fence
+            .len(),
+        1
+    );
 }
 
 #[test]
@@ -188,7 +260,12 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
     let cases = [
         ("replicating", 1, "/replay_paused", json!(true)),
         ("replicating", 1, "/replay_paused", json!(null)),
-        ("replicating", 1, "/settings/recovery_min_apply_delay", json!("60000")),
+        (
+            "replicating",
+            1,
+            "/settings/recovery_min_apply_delay",
+            json!("60000"),
+        ),
         ("replicating", 1, "/wal_receiver", json!(null)),
         ("clusters", 1, "/system_identifier", json!("1")),
         ("clusters", 1, "/system_identifier", json!(null)),
@@ -196,16 +273,31 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
         ("settings", 1, "/settings/max_connections", json!("50")),
         ("settings", 1, "/settings/max_connections", json!("150")),
         ("settings", 2, "/settings/max_worker_processes", json!("4")),
-        ("settings", 1, "/settings/default_transaction_read_only", json!("on")),
+        (
+            "settings",
+            1,
+            "/settings/default_transaction_read_only",
+            json!("on"),
+        ),
         ("settings", 1, "/settings/max_wal_senders", json!("1")),
         ("settings", 1, "/settings/max_replication_slots", json!("1")),
         ("subscribers", 0, "/slots/0/slot_type", json!("logical")),
         ("backup", 0, "/standbys/1/state", json!("backup")),
-        ("settings", 0, "/settings/server_version_num", json!("110009")),
+        (
+            "settings",
+            0,
+            "/settings/server_version_num",
+            json!("110009"),
+        ),
     ];
     for (code, server, path, value) in cases {
-        let refused = Scene::new().with(server, path, value.clone()).objection_codes();
-        assert!(refused.contains(&code), "{code} by {path} = {value}: {refused:?}");
+        let refused = Scene::new()
+            .with(server, path, value.clone())
+            .objection_codes();
+        assert!(
+            refused.contains(&code),
+            "{code} by {path} = {value}: {refused:?}"
+        );
     }
 }
 
@@ -213,31 +305,58 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
 fn an_archiving_backlog_is_refused_unless_overridden() {
     let behind = Scene::new()
         .with(0, "/settings/archive_mode", json!("on"))
-        .with(0, "/archiver/last_archived_wal", json!("000000010000000000000001"))
+        .with(
+            0,
+            "/archiver/last_archived_wal",
+            json!("000000010000000000000001"),
+        )
         .with(0, "/wal_file", json!("000000010000000000000030"));
     let promotion = behind.promotion(SwitchoverPath::Auto, "postgres:17");
     assert_eq!(
-        (promotion.before.len(), promotion.promote.len(), promotion.after.len()),
+        (
+            promotion.before.len(),
+            promotion.promote.len(),
+            promotion.after.len()
+        ),
         (2, 1, 3),
         "the steps are planned in any case"
     );
-    let archive = promotion.objections.iter().find(|objection| objection.rule == Rule::Archive).expect("an objection");
+    let archive = promotion
+        .objections
+        .iter()
+        .find(|objection| objection.rule == Rule::Archive)
+        .expect("an objection");
     assert_eq!(
         (archive.measured.as_str(), archive.rule.allow()),
-        ("46 WAL files are waiting to be archived on db-0", Some(Allow::Downtime))
+        (
+            "46 WAL files are waiting to be archived on db-0",
+            Some(Allow::Downtime)
+        )
     );
 }
 
 #[test]
 fn synchronous_standby_names_that_would_make_commits_hang_are_refused() {
-    let rule = |rule: &str| Scene::new().with(0, "/settings/synchronous_standby_names", json!(rule));
-    assert_eq!(rule("ANY 1 (\"db-1\", \"db-2\")").objection_codes(), [""; 0]);
+    let rule =
+        |rule: &str| Scene::new().with(0, "/settings/synchronous_standby_names", json!(rule));
+    assert_eq!(
+        rule("ANY 1 (\"db-1\", \"db-2\")").objection_codes(),
+        [""; 0]
+    );
     assert_eq!(rule("*").objection_codes(), [""; 0]);
-    assert_eq!(rule("\"db-1\"").objection_codes(), [""; 0], "the old primary replaces the candidate");
-    assert_eq!(rule("2 (\"db-1\", elsewhere)").objection_codes(), ["minReplicas"]);
+    assert_eq!(
+        rule("\"db-1\"").objection_codes(),
+        [""; 0],
+        "the old primary replaces the candidate"
+    );
+    assert_eq!(
+        rule("2 (\"db-1\", elsewhere)").objection_codes(),
+        ["minReplicas"]
+    );
     let planned = rule("\"db-1\"").promotion(SwitchoverPath::Auto, "postgres:17");
     assert!(
-        step_descriptions(&planned).contains(&"set synchronous_standby_names = '\"db-0\"' on db-1".to_owned()),
+        step_descriptions(&planned)
+            .contains(&"set synchronous_standby_names = '\"db-0\"' on db-1".to_owned()),
         "{planned:?}"
     );
 }
@@ -252,7 +371,9 @@ fn a_switchover_is_refused_while_a_member_does_not_respond() {
 #[test]
 fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
     let params = [("pod", "db-0"), ("candidate", "db-1"), ("started", "1")];
-    let stopping = Scene::new().with(0, "/started", json!(1)).judge("restarted-as-standby", &params);
+    let stopping = Scene::new()
+        .with(0, "/started", json!(1))
+        .judge("restarted-as-standby", &params);
     assert_eq!(stopping, Verdict::not_yet("db-0 is stopping"));
     let writable = Scene::new().judge("restarted-as-standby", &params);
     assert!(writable.is(ObjectionKind::Permanent), "{writable:?}");
@@ -265,22 +386,50 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
             .with(1, "/replay_lsn", json!(new))
             .judge("restarted-as-standby", &params)
     };
-    assert_eq!(judge_restart("0/4027C38", "0/4027CB0", "0/4027CB0"), Verdict::Holds);
-    for (end, old, new) in [("0/4027C38", "0/4027CB0", "0/4027C38"), ("0/4027C38", "0/4027CB0", "0/4027CA8")] {
-        assert!(judge_restart(end, old, new).is(ObjectionKind::Transient), "{new} is not all of {old}");
+    assert_eq!(
+        judge_restart("0/4027C38", "0/4027CB0", "0/4027CB0"),
+        Verdict::Holds
+    );
+    for (end, old, new) in [
+        ("0/4027C38", "0/4027CB0", "0/4027C38"),
+        ("0/4027C38", "0/4027CB0", "0/4027CA8"),
+    ] {
+        assert!(
+            judge_restart(end, old, new).is(ObjectionKind::Transient),
+            "{new} is not all of {old}"
+        );
     }
 }
 
 #[test]
 fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
-    assert_eq!(Scene::new().judge("all-streaming", &[("pod", "db-0")]), Verdict::Holds);
-    let two = Scene::new().with(2, "/in_recovery", json!(false)).judge("all-streaming", &[("pod", "db-0")]);
-    assert_eq!(two, Verdict::broken("db-2 accepts writes: there are two primaries"));
-    let disconnected = Scene::new().with(2, "/wal_receiver", json!(null)).judge("all-streaming", &[("pod", "db-0")]);
-    assert!(disconnected.is(ObjectionKind::Transient), "{disconnected:?}");
-    assert!(matches!(Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Holds));
+    assert_eq!(
+        Scene::new().judge("all-streaming", &[("pod", "db-0")]),
+        Verdict::Holds
+    );
+    let two = Scene::new()
+        .with(2, "/in_recovery", json!(false))
+        .judge("all-streaming", &[("pod", "db-0")]);
+    assert_eq!(
+        two,
+        Verdict::broken("db-2 accepts writes: there are two primaries")
+    );
+    let disconnected = Scene::new()
+        .with(2, "/wal_receiver", json!(null))
+        .judge("all-streaming", &[("pod", "db-0")]);
+    assert!(
+        disconnected.is(ObjectionKind::Transient),
+        "{disconnected:?}"
+    );
+    assert!(matches!(
+        Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]),
+        Verdict::Holds
+    ));
     let gone = Scene::new().with(0, "/in_recovery", json!(true));
-    assert!(gone.judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]).is(ObjectionKind::Permanent));
+    assert!(
+        gone.judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")])
+            .is(ObjectionKind::Permanent)
+    );
 }
 
 #[test]
@@ -290,7 +439,10 @@ fn the_last_step_names_its_slots_and_the_new_primary() {
     let ensures: Vec<String> = last.ensures.iter().map(Check::to_string).collect();
     assert_eq!(
         ensures,
-        ["slots db_1, db_2 are dropped on db-0", "db-1 is the only primary and all other members stream from it"]
+        [
+            "slots db_1, db_2 are dropped on db-0",
+            "db-1 is the only primary and all other members stream from it"
+        ]
     );
 }
 
@@ -305,8 +457,7 @@ fn without_primary() -> Scene {
         .with(2, "/replay_lsn", json!("0/5000000"))
 }
 
-const LOSS_OUTPUT: &str =
-    r#"{"from":"0/5000100","end":"0/5000238","commits":3,"said":"invalid record length at 0/5000238"}"#;
+const LOSS_OUTPUT: &str = r#"{"from":"0/5000100","end":"0/5000238","commits":3,"said":"invalid record length at 0/5000238"}"#;
 
 #[test]
 fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
@@ -329,30 +480,82 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
         assert_eq!(promotion.objections, []);
         let loss = promotion.loss.expect("a failover");
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
-        assert!(promotion.summary.contains(expected), "{}", promotion.summary);
+        assert!(
+            promotion.summary.contains(expected),
+            "{}",
+            promotion.summary
+        );
     }
-    for loss_output in ["", "{", r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#] {
+    for loss_output in [
+        "",
+        "{",
+        r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#,
+    ] {
         let promotion = without_primary().failover(loss_output, true);
         let loss = promotion.loss.expect("a failover");
-        assert!(loss.bytes.value().is_none() && loss.transactions.value().is_none(), "{loss_output}: {loss:?}");
-        assert!(promotion.summary.contains("cannot be measured"), "{}", promotion.summary);
+        assert!(
+            loss.bytes.value().is_none() && loss.transactions.value().is_none(),
+            "{loss_output}: {loss:?}"
+        );
+        assert!(
+            promotion.summary.contains("cannot be measured"),
+            "{}",
+            promotion.summary
+        );
     }
 }
 
 #[test]
 fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     let codes = |scene: Scene, node_ready| -> Vec<_> {
-        scene.failover(LOSS_OUTPUT, node_ready).objections.iter().map(|objection| objection.rule.code()).collect()
+        scene
+            .failover(LOSS_OUTPUT, node_ready)
+            .objections
+            .iter()
+            .map(|objection| objection.rule.code())
+            .collect()
     };
-    assert_eq!(codes(without_primary().with(2, "/replay_lsn", json!("0/5000108")), true), ["lag"]);
-    assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["lag"]);
-    assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replicating"]);
-    assert_eq!(codes(without_primary().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
-    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["clusters"]);
+    assert_eq!(
+        codes(
+            without_primary().with(2, "/replay_lsn", json!("0/5000108")),
+            true
+        ),
+        ["lag"]
+    );
+    assert_eq!(
+        codes(
+            without_primary().with(2, "/recovery_timeline", json!(9)),
+            true
+        ),
+        ["lag"]
+    );
+    assert_eq!(
+        codes(
+            without_primary().with(1, "/replay_paused", json!(true)),
+            true
+        ),
+        ["replicating"]
+    );
+    assert_eq!(
+        codes(
+            without_primary().with(2, "/settings/max_connections", json!("50")),
+            true
+        ),
+        ["settings"]
+    );
+    assert_eq!(
+        codes(
+            without_primary().with(2, "/system_identifier", json!("1")),
+            true
+        ),
+        ["clusters"]
+    );
     let receiving = || {
         let receiver = Scene::new().0[2]["wal_receiver"].clone();
         let timeline = receiver["received_tli"].clone();
-        without_primary().with(2, "/wal_receiver", receiver).with(1, "/recovery_timeline", timeline)
+        without_primary()
+            .with(2, "/wal_receiver", receiver)
+            .with(1, "/recovery_timeline", timeline)
     };
     assert_eq!(
         codes(receiving(), false),
@@ -360,9 +563,19 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
         "a node that is down cannot confirm that it has stopped"
     );
     assert_eq!(codes(receiving(), true), ["primaryRunning"]);
-    let can_override = |node_ready| receiving().failover("", node_ready).objections[0].can_be_overridden();
-    assert!(can_override(true) && !can_override(false), "only a kubelet that runs can stop it");
-    assert_eq!(codes(without_primary().with(1, "/settings/server_version_num", json!("120022")), true), ["settings"]);
+    let can_override =
+        |node_ready| receiving().failover("", node_ready).objections[0].can_be_overridden();
+    assert!(
+        can_override(true) && !can_override(false),
+        "only a kubelet that runs can stop it"
+    );
+    assert_eq!(
+        codes(
+            without_primary().with(1, "/settings/server_version_num", json!("120022")),
+            true
+        ),
+        ["settings"]
+    );
 }
 
 #[test]
@@ -374,10 +587,20 @@ fn a_failover_waits_until_no_standby_streams_and_all_wal_is_replayed() {
     };
     assert_eq!(gone(without_primary()), Verdict::Holds);
     let receiver = Scene::new().0[2]["wal_receiver"].clone();
-    assert!(gone(without_primary().with(2, "/wal_receiver", receiver)).is(ObjectionKind::Transient));
-    assert!(gone(without_primary().with(1, "/replay_lsn", json!("0/50000F8"))).is(ObjectionKind::Transient));
-    assert!(gone(without_primary().with(2, "/replay_lsn", json!("0/5000200"))).is(ObjectionKind::Permanent));
-    assert!(gone(without_primary().with(1, "/in_recovery", json!(false))).is(ObjectionKind::Permanent));
+    assert!(
+        gone(without_primary().with(2, "/wal_receiver", receiver)).is(ObjectionKind::Transient)
+    );
+    assert!(
+        gone(without_primary().with(1, "/replay_lsn", json!("0/50000F8")))
+            .is(ObjectionKind::Transient)
+    );
+    assert!(
+        gone(without_primary().with(2, "/replay_lsn", json!("0/5000200")))
+            .is(ObjectionKind::Permanent)
+    );
+    assert!(
+        gone(without_primary().with(1, "/in_recovery", json!(false))).is(ObjectionKind::Permanent)
+    );
 }
 
 #[test]
@@ -385,7 +608,11 @@ fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
     let steps = |rule: &str| {
         let scene = without_primary().with(1, "/settings/synchronous_standby_names", json!(rule));
         let before = scene.failover(LOSS_OUTPUT, true).before;
-        before.iter().any(|step| step.effect.to_string().starts_with("set synchronous_standby_names = ''"))
+        before.iter().any(|step| {
+            step.effect
+                .to_string()
+                .starts_with("set synchronous_standby_names = ''")
+        })
     };
     assert!(!steps("") && !steps("*") && !steps("ANY 1 (db_0, db_2)"));
     assert!(steps("db_0") && steps("2 (db_0, db_2)"));
@@ -393,7 +620,14 @@ fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
 
 #[test]
 fn a_write_is_tested_through_the_service_of_the_clients() {
-    let verify_step = |promotion: Promotion| promotion.verify_write.expect("a step").effect.to_string();
-    assert_eq!(verify_step(Scene::new().promotion(SwitchoverPath::Auto, "postgres:17")), "test a write through db-rw");
-    assert_eq!(verify_step(without_primary().failover(LOSS_OUTPUT, true)), "test a write through db-rw");
+    let verify_step =
+        |promotion: Promotion| promotion.verify_write.expect("a step").effect.to_string();
+    assert_eq!(
+        verify_step(Scene::new().promotion(SwitchoverPath::Auto, "postgres:17")),
+        "test a write through db-rw"
+    );
+    assert_eq!(
+        verify_step(without_primary().failover(LOSS_OUTPUT, true)),
+        "test a write through db-rw"
+    );
 }

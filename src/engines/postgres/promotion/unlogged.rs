@@ -15,24 +15,44 @@ const SCRIPT: &str = concat!(
 
 /// Builds the probe for the primary. It connects to every database, so `status` does not run it.
 pub(super) fn probe(primary: &MemberServer) -> Probe {
-    Probe { id: PROBE_ID, container: primary.container.clone(), argv: probe_argv(SCRIPT, &[]) }
+    Probe {
+        id: PROBE_ID,
+        container: primary.container.clone(),
+        argv: probe_argv(SCRIPT, &[]),
+    }
 }
 
-/// Refuses a switchover if the probe has found tables, or failed. It runs for every plan, but not for the list of candidates.
+/// Refuses a switchover if the probe has found tables, or failed. It runs for every plan, but not
+/// for the list of candidates.
 pub(in crate::engines) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> Option<Objection> {
-    let primary = &answers.outputs.iter().find(|output| output.id == PROBE_ID)?.pod;
+    let primary = &answers
+        .outputs
+        .iter()
+        .find(|output| output.id == PROBE_ID)?
+        .pod;
     let pod = answers.pods.iter().find(|pod| pod.name() == *primary)?;
     let output = answer::stdout_of(answers.outputs, pod, PROBE_ID);
-    let tables =
-        output.and_then(|text| text.trim_end().strip_suffix("end").ok_or_else(|| "incomplete output".to_owned()));
+    let tables = output.and_then(|text| {
+        text.trim_end()
+            .strip_suffix("end")
+            .ok_or_else(|| "incomplete output".to_owned())
+    });
     let (kind, measured) = match tables {
         Ok("") => return None,
         Ok(tables) => {
             let tables: Vec<String> = tables.lines().map(answer::one_line).collect();
-            (ObjectionKind::Permanent, format!("{primary} has unlogged tables: {}", few(&tables)))
+            (
+                ObjectionKind::Permanent,
+                format!("{primary} has unlogged tables: {}", few(&tables)),
+            )
         }
-        Err(why) => (ObjectionKind::Unknown, format!("the unlogged tables of {primary} are unknown ({why})")),
+        Err(why) => (
+            ObjectionKind::Unknown,
+            format!("the unlogged tables of {primary} are unknown ({why})"),
+        ),
     };
-    let objection = Rule::Unlogged.objection(kind, measured).limit("a switchover empties all unlogged tables");
+    let objection = Rule::Unlogged
+        .objection(kind, measured)
+        .limit("a switchover empties all unlogged tables");
     Some(objection.hint("keep their data with `ALTER TABLE ... SET LOGGED`"))
 }

@@ -20,8 +20,11 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         return Promotion::refused(objections);
     }
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let served =
-        switchover.probed_pod(from).and_then(|probed| probed.node()).map(|node| slots(node.slots)).unwrap_or_default();
+    let served = switchover
+        .probed_pod(from)
+        .and_then(|probed| probed.node())
+        .map(|node| slots(node.slots))
+        .unwrap_or_default();
     let failover_to = |member: &MemberServer| {
         let description = format!("promote {} (CLUSTER FAILOVER)", member.pod.name);
         member.command(description, operations::CLUSTER_FAILOVER.with(&[]))
@@ -43,7 +46,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         timeout: STEP_TIMEOUT,
     };
     Promotion {
-        summary: format!("no data loss; writes to {served} pause until {} has caught up", to.pod.name),
+        summary: format!(
+            "no data loss; writes to {served} pause until {} has caught up",
+            to.pod.name
+        ),
         notes: vec!["the nodes redirect cluster clients to the new master".to_owned()],
         promote: vec![promote],
         redirect: Redirect::ByFailoverManager,
@@ -53,13 +59,23 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 
 /// Returns the replicas of the new master: the old one, and its other replicas.
 fn future_replicas<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = &'c MemberServer> {
-    let id = switchover.probed_pod(switchover.from).and_then(|probed| probed.node()).map(|node| node.id.clone());
+    let id = switchover
+        .probed_pod(switchover.from)
+        .and_then(|probed| probed.node())
+        .map(|node| node.id.clone());
     let replicates_from = move |member: &&MemberServer| {
-        let node = switchover.probed_pod(member).and_then(|probed| probed.node());
+        let node = switchover
+            .probed_pod(member)
+            .and_then(|probed| probed.node());
         node.is_some_and(|node| node.master.is_some() && node.master == id)
     };
-    std::iter::once(switchover.from)
-        .chain(switchover.siblings.iter().map(|(member, _)| *member).filter(replicates_from))
+    std::iter::once(switchover.from).chain(
+        switchover
+            .siblings
+            .iter()
+            .map(|(member, _)| *member)
+            .filter(replicates_from),
+    )
 }
 
 fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Objection> {
@@ -67,7 +83,11 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
     let down = view.pods_reporting_down();
     if !down.is_empty() {
         let measured = format!("the cluster is down according to {}", few(&down));
-        objections.push(Rule::Health.transient(measured).limit("a majority of masters must elect the new one"));
+        objections.push(
+            Rule::Health
+                .transient(measured)
+                .limit("a majority of masters must elect the new one"),
+        );
     }
     let failing: Vec<String> = view
         .nodes
@@ -85,14 +105,21 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
-        objections.push(Rule::DataMoving.transient(measured).limit("slots must not be migrated during a switchover"));
+        objections.push(
+            Rule::DataMoving
+                .transient(measured)
+                .limit("slots must not be migrated during a switchover"),
+        );
     }
     let name = &switchover.request.candidate.pod.name;
     match &switchover.candidate.upstream {
         None => objections.push(Rule::NoReplica.permanent(format!("{name} is a master"))),
         Some(upstream) if !upstream.is_up || upstream.is_syncing => {
-            let state =
-                if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
+            let state = if upstream.is_syncing {
+                "is syncing from its master"
+            } else {
+                "is not connected to its master"
+            };
             objections.push(
                 Rule::Replicating
                     .transient(format!("{name} {state}"))

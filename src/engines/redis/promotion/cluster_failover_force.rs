@@ -1,7 +1,9 @@
-//! Failover in a Redis Cluster that has not replaced a failed master by itself: its replicas are not allowed to, or lag too much.
+//! Failover in a Redis Cluster that has not replaced a failed master by itself: its replicas are
+//! not allowed to, or lag too much.
 //!
-//! A majority of masters must vote for the replica. The old master learns from them that another node serves its slots, and
-//! becomes its replica. So its pod is deleted only after the promotion, and may start again immediately.
+//! A majority of masters must vote for the replica. The old master learns from them that another
+//! node serves its slots, and becomes its replica. So its pod is deleted only after the promotion,
+//! and may start again immediately.
 
 use super::Failover;
 use super::check::{pod_replicates_from, replicates_from};
@@ -19,8 +21,8 @@ use crate::plan::{Step, Timeout};
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The hint for a cluster without a majority of masters.
-pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if they are confirmed to be \
-    down, run `CLUSTER FAILOVER TAKEOVER` on a replica: it takes over without a vote";
+pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if they are confirmed \
+    to be down, run `CLUSTER FAILOVER TAKEOVER` on a replica: it takes over without a vote";
 
 /// Returns the objections and steps.
 pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
@@ -29,9 +31,15 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     if !objections.is_empty() {
         return Promotion::refused(objections);
     }
-    let (to, from) = (&failover.request.candidate, failover.failed_primary.pod.as_str());
+    let (to, from) = (
+        &failover.request.candidate,
+        failover.failed_primary.pod.as_str(),
+    );
     let description = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
-    let promote = failover.promote(to.command(description, operations::CLUSTER_FAILOVER_FORCE.with(&[])), STEP_TIMEOUT);
+    let promote = failover.promote(
+        to.command(description, operations::CLUSTER_FAILOVER_FORCE.with(&[])),
+        STEP_TIMEOUT,
+    );
     let ensures = promote
         .ensures
         .into_iter()
@@ -41,7 +49,8 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         notes: vec![
             "the nodes redirect cluster clients to the new master".to_owned(),
             format!(
-                "the cluster makes {from} a replica when it restarts, and discards data that exists only on {from}"
+                "the cluster makes {from} a replica when it restarts, and discards data that \
+                 exists only on {from}"
             ),
         ],
         promote: vec![Step { ensures, ..promote }],
@@ -52,13 +61,19 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
 }
 
 /// Returns the other replicas of the same master.
-fn shard_siblings<'s>(failover: &'s Failover<'_>) -> impl Iterator<Item = (&'s MemberServer, &'s Server)> {
+fn shard_siblings<'s>(
+    failover: &'s Failover<'_>,
+) -> impl Iterator<Item = (&'s MemberServer, &'s Server)> {
     let master = candidate_pod(failover).and_then(|candidate| candidate.node()?.master.clone());
     let same = move |member: &MemberServer| {
         let node = failover.probed_pod(member).and_then(ProbedPod::node);
         master.is_some() && node.is_some_and(|node| node.master == master)
     };
-    failover.siblings.iter().copied().filter(move |(member, _)| same(member))
+    failover
+        .siblings
+        .iter()
+        .copied()
+        .filter(move |(member, _)| same(member))
 }
 
 fn candidate_pod<'s>(failover: &'s Failover<'_>) -> Option<&'s ProbedPod<'s>> {
@@ -66,20 +81,26 @@ fn candidate_pod<'s>(failover: &'s Failover<'_>) -> Option<&'s ProbedPod<'s>> {
 }
 
 fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection> {
-    let (name, from) = (&failover.request.candidate.pod.name, failover.failed_primary.pod.as_str());
+    let (name, from) = (
+        &failover.request.candidate.pod.name,
+        failover.failed_primary.pod.as_str(),
+    );
     let master = candidate_pod(failover).and_then(|candidate| candidate.node()?.master.as_deref());
     let Some(entry) = master.and_then(|master| view.nodes.get(master)) else {
         return vec![Rule::NoReplica.permanent(format!("{name} is a master"))];
     };
     // A node without a pod counts as the failed master: its pod may have been deleted or recreated.
-    let is_failed_primary = view.probed_pod(entry).is_none_or(|probed| probed.name() == from);
+    let is_failed_primary = view
+        .probed_pod(entry)
+        .is_none_or(|probed| probed.name() == from);
     if !is_failed_primary || entry.failure_reporters.is_empty() {
-        let measured = format!("{name} is a replica of {}, which is not failing", view.display_name(entry));
-        return vec![
-            Rule::TwoPrimaries
-                .permanent(measured)
-                .limit(format!("a replica can replace only its own master, and the failed one is {from}")),
-        ];
+        let measured = format!(
+            "{name} is a replica of {}, which is not failing",
+            view.display_name(entry)
+        );
+        return vec![Rule::TwoPrimaries.permanent(measured).limit(format!(
+            "a replica can replace only its own master, and the failed one is {from}"
+        ))];
     }
     let mut objections = failover.check_replica(&failover.request.candidate, failover.candidate);
     objections.extend(failover.check_most_advanced(shard_siblings(failover)));
@@ -87,7 +108,11 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
-        objections.push(Rule::DataMoving.transient(measured).limit("slots must not be migrated during a failover"));
+        objections.push(
+            Rule::DataMoving
+                .transient(measured)
+                .limit("slots must not be migrated during a failover"),
+        );
     }
     objections
 }
@@ -95,9 +120,15 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
 /// A majority of masters must be able to vote.
 fn check_majority(view: &ClusterView<'_>) -> Option<Objection> {
     let can_vote = |entry: &&ClusterNode<'_>| {
-        entry.failure_reporters.is_empty() && view.probed_pod(entry).is_none_or(|probed| probed.node().is_some())
+        entry.failure_reporters.is_empty()
+            && view
+                .probed_pod(entry)
+                .is_none_or(|probed| probed.node().is_some())
     };
-    let (all, voting) = (view.serving_masters().count(), view.serving_masters().filter(can_vote).count());
+    let (all, voting) = (
+        view.serving_masters().count(),
+        view.serving_masters().filter(can_vote).count(),
+    );
     (!is_majority(voting, all)).then(|| {
         Rule::Manager
             .permanent(format!("{voting} of {all} masters can vote"))

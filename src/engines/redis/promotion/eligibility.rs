@@ -7,23 +7,37 @@ use crate::engines::redis::topology::{ProbedPod, ProbedPods};
 use crate::model::{ContainerName, Known, Objection, Rule, Workload};
 use crate::phrase::{agree, bytes, count, few};
 
-/// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with Sentinel, since 6.2.7.
+/// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with
+/// Sentinel, since 6.2.7.
 const MINIMUM_VERSION: (u32, u32, u32) = (6, 2, 7);
 
 /// Returns all objections against the candidate of a switchover.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 5] =
-        [check_version, check_no_failover_running, check_replication, check_candidate_listed, check_replica_count];
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 5] = [
+        check_version,
+        check_no_failover_running,
+        check_replication,
+        check_candidate_listed,
+        check_replica_count,
+    ];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let old = switchover
-        .members()
-        .filter(|(_, server)| server.version.release().is_none_or(|release| release < MINIMUM_VERSION));
+    let old = switchover.members().filter(|(_, server)| {
+        server
+            .version
+            .release()
+            .is_none_or(|release| release < MINIMUM_VERSION)
+    });
     let rule = "a switchover needs version 6.2.7 or later";
     old.map(|(member, server)| {
-        Rule::Settings.permanent(format!("{} runs {}", member.pod.name, server.version.number)).limit(rule)
+        Rule::Settings
+            .permanent(format!(
+                "{} runs {}",
+                member.pod.name, server.version.number
+            ))
+            .limit(rule)
     })
     .collect()
 }
@@ -31,16 +45,26 @@ fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
 fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
     let measured = match switchover.primary.failover.as_deref() {
         Some("no-failover") => return Vec::new(),
-        Some(state) => format!("{} is already running a failover ({state})", switchover.from.pod.name),
+        Some(state) => format!(
+            "{} is already running a failover ({state})",
+            switchover.from.pod.name
+        ),
         None => {
             return vec![
                 Rule::Manager
-                    .unknown(format!("it is unknown whether {} is running a failover", switchover.from.pod.name))
+                    .unknown(format!(
+                        "it is unknown whether {} is running a failover",
+                        switchover.from.pod.name
+                    ))
                     .limit("unknown counts as unsafe"),
             ];
         }
     };
-    vec![Rule::Manager.transient(measured).limit("only one failover can run at a time")]
+    vec![
+        Rule::Manager
+            .transient(measured)
+            .limit("only one failover can run at a time"),
+    ]
 }
 
 /// Every replica must be connected to the master and read-only.
@@ -51,21 +75,29 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         let name = &member.pod.name;
         let Some(upstream) = &server.upstream else {
             objections.push(
-                Rule::TwoPrimaries.permanent(format!("{name} is a master")).limit("only the master may be writable"),
+                Rule::TwoPrimaries
+                    .permanent(format!("{name} is a master"))
+                    .limit("only the master may be writable"),
             );
             continue;
         };
         objections.extend((!upstream.read_only).then(|| writable_replica(member)));
         if !upstream.is_up || upstream.is_syncing {
-            let state =
-                if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
+            let state = if upstream.is_syncing {
+                "is syncing from its master"
+            } else {
+                "is not connected to its master"
+            };
             objections.push(
                 Rule::Replicating
                     .transient(format!("{name} {state}"))
                     .limit("all replicas must be connected during a switchover"),
             );
         } else if !master.is_some_and(|master| master.is_host(&upstream.host)) {
-            let measured = format!("{name} replicates from {}, not from {}", upstream.host, switchover.from.pod.name);
+            let measured = format!(
+                "{name} replicates from {}, not from {}",
+                upstream.host, switchover.from.pod.name
+            );
             objections.push(
                 Rule::Replicating
                     .permanent(measured)
@@ -80,28 +112,47 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
 /// What clients write to a replica is acknowledged, and lost with its next sync.
 pub(super) fn writable_replica(member: &MemberServer) -> Objection {
     Rule::TwoPrimaries
-        .permanent(format!("{} is writable (replica-read-only no)", member.pod.name))
+        .permanent(format!(
+            "{} is writable (replica-read-only no)",
+            member.pod.name
+        ))
         .limit("a replica would accept writes that reach no other member")
         .hint("run `CONFIG SET replica-read-only yes` on every member, also on the master")
 }
 
-/// Returns the candidate as its master lists it. The password is sent to that address, and any replica can announce any address: so it
-/// must be known from Kubernetes or from the candidate, and occur only once.
+/// Returns the candidate as its master lists it. The password is sent to that address, and any
+/// replica can announce any address: so it must be known from Kubernetes or from the candidate, and
+/// occur only once.
 pub(super) fn listed_candidate<'c>(switchover: &'c Switchover<'_>) -> Option<&'c ConnectedReplica> {
     let member = &switchover.request.candidate;
     let probed = switchover.probed_pod(member)?;
-    let own = [probed.pod.ip.as_ref(), member.host.as_ref(), switchover.candidate.announced_host.value()];
-    let mut listed = switchover.primary.followers.iter().filter(|follower| probed.is_host(&follower.host));
-    listed.next().filter(|follower| own.contains(&Some(&follower.host)) && listed.next().is_none())
+    let own = [
+        probed.pod.ip.as_ref(),
+        member.host.as_ref(),
+        switchover.candidate.announced_host.value(),
+    ];
+    let mut listed = switchover
+        .primary
+        .followers
+        .iter()
+        .filter(|follower| probed.is_host(&follower.host));
+    listed
+        .next()
+        .filter(|follower| own.contains(&Some(&follower.host)) && listed.next().is_none())
 }
 
 fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
+    let (from, to) = (
+        &switchover.from.pod.name,
+        &switchover.request.candidate.pod.name,
+    );
     let rule = "the master must list the candidate as online, with its replication offset";
     let measured = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
         Some(row) if row.state == "online" => {
-            return vec![Rule::NotRead.unknown(format!("{from} does not report the replication offset of {to}"))];
+            return vec![Rule::NotRead.unknown(format!(
+                "{from} does not report the replication offset of {to}"
+            ))];
         }
         Some(row) => format!("{from} lists {to} as {}", row.state),
         None => format!("{from} does not list {to} exactly once, under its own address"),
@@ -110,17 +161,26 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
-    check_min_replicas(&switchover.request.candidate.pod.name, switchover.candidate, switchover.siblings.len() + 1)
+    check_min_replicas(
+        &switchover.request.candidate.pod.name,
+        switchover.candidate,
+        switchover.siblings.len() + 1,
+    )
 }
 
 /// The new master must not refuse writes because it has too few replicas.
-pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usize) -> Vec<Objection> {
+pub(super) fn check_min_replicas(
+    name: &str,
+    candidate: &Server,
+    followers: usize,
+) -> Vec<Objection> {
     let rule = "the new master must accept writes";
     match &candidate.min_replicas {
         Known::Value(required) if *required as usize > followers => {
             let available = count(followers, "replica");
             let measured = format!(
-                "{name} requires {required} replicas for writes (min-replicas-to-write), and would have {available}"
+                "{name} requires {required} replicas for writes (min-replicas-to-write), and would \
+                 have {available}"
             );
             vec![Rule::MinReplicas.permanent(measured).limit(rule)]
         }
@@ -128,26 +188,33 @@ pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usiz
         Known::Unknown(why) => {
             vec![
                 Rule::MinReplicas
-                    .unknown(format!("min-replicas-to-write of {name} is unknown ({why})"))
+                    .unknown(format!(
+                        "min-replicas-to-write of {name} is unknown ({why})"
+                    ))
                     .limit("unknown counts as unsafe"),
             ]
         }
     }
 }
 
-/// The new master must keep its data as well as the others do: they replicate its evictions, and resync if it restarts empty.
+/// The new master must keep its data as well as the others do: they replicate its evictions, and
+/// resync if it restarts empty.
 pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
     let Some(candidate) = probed_pods.named(name).and_then(ProbedPod::server) else {
         return Vec::new();
     };
-    let copies = probed_pods.iter().filter_map(|probed| Some((probed.name(), probed.server()?)));
+    let copies = probed_pods
+        .iter()
+        .filter_map(|probed| Some((probed.name(), probed.server()?)));
     let mut copies = copies.filter(|(_, server)| server.replication_id == candidate.replication_id);
     let memory = candidate.memory_limit.and_then(|limit| {
-        let larger = copies
-            .clone()
-            .find(|(_, server)| server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit));
+        let larger = copies.clone().find(|(_, server)| {
+            server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit)
+        });
         // The replica of a full cache is always a little above the limit.
-        let used = candidate.memory_used.filter(|used| *used > limit.saturating_add(limit / 10));
+        let used = candidate
+            .memory_used
+            .filter(|used| *used > limit.saturating_add(limit / 10));
         let than = used
             .map(|used| format!("its {} of data", bytes(used)))
             .or(larger.map(|(master, _)| format!("on {master}")))?;
@@ -157,15 +224,20 @@ pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<
         ))
     });
     let level = |server: &Server| (server.has_aof, server.persists == Known::Value(true));
-    let persistence = copies.find(|(_, server)| level(server) > level(candidate)).map(|(other, server)| {
-        let setting = if server.has_aof { "appendonly" } else { "save" };
-        (
-            format!("{setting} is off on {name}, but not on {other}"),
-            "after a restart of the new master, all members would resync to older data",
-        )
-    });
+    let persistence = copies
+        .find(|(_, server)| level(server) > level(candidate))
+        .map(|(other, server)| {
+            let setting = if server.has_aof { "appendonly" } else { "save" };
+            (
+                format!("{setting} is off on {name}, but not on {other}"),
+                "after a restart of the new master, all members would resync to older data",
+            )
+        });
     let refuse = |(measured, rule)| {
-        Rule::Durability.permanent(measured).limit(rule).hint(format!("change it on {name} with `CONFIG SET`"))
+        Rule::Durability
+            .permanent(measured)
+            .limit(rule)
+            .hint(format!("change it on {name} with `CONFIG SET`"))
     };
     memory.into_iter().chain(persistence).map(refuse).collect()
 }
@@ -176,30 +248,56 @@ pub(super) fn check_role_saved<'m>(
     members: impl Iterator<Item = (&'m MemberServer, &'m Server)>,
 ) -> Option<Objection> {
     let is_saved = |member: &MemberServer, server: &Server| {
-        server.file.as_ref().is_some_and(|file| is_on_pvc(workload, &member.container, file))
+        server
+            .file
+            .as_ref()
+            .is_some_and(|file| is_on_pvc(workload, &member.container, file))
     };
     let without = members.filter(|(member, server)| !is_saved(member, server));
-    let without: Vec<&str> = without.map(|(member, _)| member.pod.name.as_str()).collect();
+    let without: Vec<&str> = without
+        .map(|(member, _)| member.pod.name.as_str())
+        .collect();
     (!without.is_empty() && !workload.keeps_role()).then(|| {
-        let measured = format!("{} {}", few(&without), agree(without.len(), "has no configuration file on a PVC"));
+        let measured = format!(
+            "{} {}",
+            few(&without),
+            agree(without.len(), "has no configuration file on a PVC")
+        );
         Rule::RoleUndeclared
             .permanent(measured)
-            .limit("a new pod must keep the role of its member: with the old roles, writes are lost")
+            .limit(
+                "a new pod must keep the role of its member: with the old roles, writes are lost",
+            )
             .hint("start the server with a configuration file on its volume")
     })
 }
 
 /// Whether a file of a container is on a volume with a PVC.
-pub(in crate::engines::redis) fn is_on_pvc(workload: &Workload, container: &ContainerName, file: &str) -> bool {
-    let container = workload.template.containers.iter().find(|one| one.name == *container);
-    let mounts = container.map(|one| one.mounts.as_slice()).unwrap_or_default();
+pub(in crate::engines::redis) fn is_on_pvc(
+    workload: &Workload,
+    container: &ContainerName,
+    file: &str,
+) -> bool {
+    let container = workload
+        .template
+        .containers
+        .iter()
+        .find(|one| one.name == *container);
+    let mounts = container
+        .map(|one| one.mounts.as_slice())
+        .unwrap_or_default();
     let contains_file = |path: &str| {
         let rest = file.strip_prefix(path.trim_end_matches('/'));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     let containing = mounts.iter().filter(|(_, path)| contains_file(path));
     let closest = containing.max_by_key(|(_, path)| path.len());
-    closest.is_some_and(|(volume, _)| workload.claim_templates.iter().any(|template| template.name == *volume))
+    closest.is_some_and(|(volume, _)| {
+        workload
+            .claim_templates
+            .iter()
+            .any(|template| template.name == *volume)
+    })
 }
 
 /// Returns the notes of the plan.
@@ -207,7 +305,8 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
         notes.push(format!(
-            "the new master refuses writes until enough replicas are connected (min-replicas-to-write {required})"
+            "the new master refuses writes until enough replicas are connected \
+             (min-replicas-to-write {required})"
         ));
     }
     notes

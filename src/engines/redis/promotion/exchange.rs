@@ -1,4 +1,5 @@
-//! A promotion by exchange of volumes. The candidate never becomes a master: it saves its data, and the master starts with those files.
+//! A promotion by exchange of volumes. The candidate never becomes a master: it saves its data, and
+//! the master starts with those files.
 //!
 //! ```text
 //! before   the candidate writes an append-only file, if the master may read one
@@ -7,7 +8,9 @@
 //! after    the replicas find the master under its old name, and resync by themselves
 //! ```
 
-use super::check::{all_caught_up, has_loaded, is_fenced, is_master, is_most_advanced, replicates_from};
+use super::check::{
+    all_caught_up, has_loaded, is_fenced, is_master, is_most_advanced, replicates_from,
+};
 use super::eligibility::{self, is_on_pvc};
 use super::failover_command::{COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{FENCE_REPLICAS, Failover, Switchover};
@@ -23,29 +26,63 @@ use crate::plan::{AppliedWhen, Effect, Reversal, Step, Timeout, Undo};
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (switchover.request, switchover.from, &switchover.request.candidate);
+    let (request, from, to) = (
+        switchover.request,
+        switchover.from,
+        &switchover.request.candidate,
+    );
     let (master, candidate) = (switchover.primary, switchover.candidate);
     let mut objections = eligibility::check_replication(switchover);
     objections.extend(check_files(request, candidate).or_else(|| check_alike(switchover)));
     // Its next start may read the other kind of file.
     let snapshot = (!master.has_aof || !master.is_as_started).then(|| save_snapshot(to));
     let as_replica = has_config_on_volume(request, from, master).then(|| {
-        let effect =
-            set_master(from, format!("configure the data of {} to start as a replica", from.pod.name), Some(candidate));
-        let revert = from.poll(format!("configure {} as the master", from.pod.name), operations::STAY_MASTER.with(&[]));
-        Step::idempotent(effect, Undo::by(revert, AppliedWhen::Idempotent, Vec::new()), COMMAND_TIMEOUT)
+        let effect = set_master(
+            from,
+            format!(
+                "configure the data of {} to start as a replica",
+                from.pod.name
+            ),
+            Some(candidate),
+        );
+        let revert = from.poll(
+            format!("configure {} as the master", from.pod.name),
+            operations::STAY_MASTER.with(&[]),
+        );
+        Step::idempotent(
+            effect,
+            Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
+            COMMAND_TIMEOUT,
+        )
     });
     Promotion {
         objections,
-        summary: format!("no data loss; writes pause until {} has restarted and is ready", from.pod.name),
-        before: vec![prepare_files(to, candidate, master.has_aof || !master.is_as_started)],
-        fence: [stop_writes(switchover)].into_iter().chain(snapshot).chain(as_replica).collect(),
+        summary: format!(
+            "no data loss; writes pause until {} has restarted and is ready",
+            from.pod.name
+        ),
+        before: vec![prepare_files(
+            to,
+            candidate,
+            master.has_aof || !master.is_as_started,
+        )],
+        fence: [stop_writes(switchover)]
+            .into_iter()
+            .chain(snapshot)
+            .chain(as_replica)
+            .collect(),
         promote: vec![hand_over(request, candidate)],
         restart_risk: (master.persists != Known::Value(true)).then(|| {
-            format!("{} saves no data: it would restart empty, and its replicas would resync from it", from.pod.name)
+            format!(
+                "{} saves no data: it would restart empty, and its replicas would resync from it",
+                from.pod.name
+            )
         }),
         handover: Handover {
-            may_stop: vec![is_fenced(from), all_caught_up(from, switchover.members().map(|(_, server)| server))],
+            may_stop: vec![
+                is_fenced(from),
+                all_caught_up(from, switchover.members().map(|(_, server)| server)),
+            ],
             demote: vec![wait_until(replicates_from(to, from), REPLICATION_TIMEOUT)],
             ..handover(request, candidate)
         },
@@ -56,11 +93,18 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
 
 /// The settings of the failed master are unknown, so the candidate writes both kinds of files.
 pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) -> Promotion {
-    let (request, to, from) = (failover.request, &failover.request.candidate, failover.failed_primary.pod.as_str());
+    let (request, to, from) = (
+        failover.request,
+        &failover.request.candidate,
+        failover.failed_primary.pod.as_str(),
+    );
     objections.extend(check_files(request, failover.candidate));
     Promotion::unless_refused(objections, || Promotion {
         before: vec![prepare_files(to, failover.candidate, true)],
-        fence: vec![Step { requires: vec![is_most_advanced(to, from)], ..save_snapshot(to) }],
+        fence: vec![Step {
+            requires: vec![is_most_advanced(to, from)],
+            ..save_snapshot(to)
+        }],
         promote: vec![hand_over(request, failover.candidate)],
         restart_risk: failover.restart_risk(),
         handover: handover(request, failover.candidate),
@@ -70,33 +114,57 @@ pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) 
 }
 
 fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Objection> {
-    let (name, limit) = (&request.candidate.pod.name, "the master must find the files of the candidate on its volume");
+    let (name, limit) = (
+        &request.candidate.pod.name,
+        "the master must find the files of the candidate on its volume",
+    );
     match &candidate.snapshot {
-        Known::Value(path) if is_on_pvc(request.workload, &request.new_primary().container, path) => None,
-        Known::Value(path) => {
-            Some(Rule::Durability.permanent(format!("{path} of {name} is not on a PVC")).limit(limit))
+        Known::Value(path)
+            if is_on_pvc(request.workload, &request.new_primary().container, path) =>
+        {
+            None
         }
-        Known::Unknown(why) => {
-            Some(Rule::NotRead.unknown(format!("the files of {name} are unknown ({why})")).limit(limit))
-        }
+        Known::Value(path) => Some(
+            Rule::Durability
+                .permanent(format!("{path} of {name} is not on a PVC"))
+                .limit(limit),
+        ),
+        Known::Unknown(why) => Some(
+            Rule::NotRead
+                .unknown(format!("the files of {name} are unknown ({why})"))
+                .limit(limit),
+        ),
     }
 }
 
 fn check_alike(switchover: &Switchover<'_>) -> Option<Objection> {
     let (master, candidate) = (switchover.primary, switchover.candidate);
-    let what = match (master.snapshot == candidate.snapshot, master.version.release() >= candidate.version.release()) {
+    let what = match (
+        master.snapshot == candidate.snapshot,
+        master.version.release() >= candidate.version.release(),
+    ) {
         (true, true) => return None,
         (false, _) => "another dir or dbfilename",
         (_, false) => "a newer version",
     };
-    let measured = format!("{} has {what} than {}", switchover.request.candidate.pod.name, switchover.from.pod.name);
-    Some(Rule::Settings.permanent(measured).limit("the master must load the files of the candidate"))
+    let measured = format!(
+        "{} has {what} than {}",
+        switchover.request.candidate.pod.name, switchover.from.pod.name
+    );
+    Some(
+        Rule::Settings
+            .permanent(measured)
+            .limit("the master must load the files of the candidate"),
+    )
 }
 
 fn prepare_files(member: &MemberServer, server: &Server, needs_aof: bool) -> Step {
     let name = &member.pod.name;
     let set = |description, is_on| {
-        member.poll(description, operations::PREPARE_FILES.with(&[if is_on { "yes" } else { "no" }]))
+        member.poll(
+            description,
+            operations::PREPARE_FILES.with(&[if is_on { "yes" } else { "no" }]),
+        )
     };
     if needs_aof && !server.has_aof {
         let undo = Undo::by(
@@ -104,37 +172,83 @@ fn prepare_files(member: &MemberServer, server: &Server, needs_aof: bool) -> Ste
             AppliedWhen::Idempotent,
             Vec::new(),
         );
-        return Step::idempotent(set(format!("make {name} write an append-only file"), true), undo, SAVE_TIMEOUT);
+        return Step::idempotent(
+            set(format!("make {name} write an append-only file"), true),
+            undo,
+            SAVE_TIMEOUT,
+        );
     }
-    let undo = Undo::NotNeeded { why: "it changes no setting".to_owned() };
-    Step::idempotent(set(format!("check that {name} can save its data"), server.has_aof), undo, SAVE_TIMEOUT)
+    let undo = Undo::NotNeeded {
+        why: "it changes no setting".to_owned(),
+    };
+    Step::idempotent(
+        set(
+            format!("check that {name} can save its data"),
+            server.has_aof,
+        ),
+        undo,
+        SAVE_TIMEOUT,
+    )
 }
 
 fn save_snapshot(member: &MemberServer) -> Step {
-    let effect =
-        member.poll(format!("save the data of {} (BGSAVE)", member.pod.name), operations::SAVE_SNAPSHOT.with(&[]));
-    Step::idempotent(effect, Undo::NotNeeded { why: "a snapshot does no harm".to_owned() }, SAVE_TIMEOUT)
+    let effect = member.poll(
+        format!("save the data of {} (BGSAVE)", member.pod.name),
+        operations::SAVE_SNAPSHOT.with(&[]),
+    );
+    Step::idempotent(
+        effect,
+        Undo::NotNeeded {
+            why: "a snapshot does no harm".to_owned(),
+        },
+        SAVE_TIMEOUT,
+    )
 }
 
 fn stop_writes(switchover: &Switchover<'_>) -> Step {
     let (from, name) = (switchover.from, &switchover.from.pod.name);
-    let (fence, replicas) = (FENCE_REPLICAS.to_string(), switchover.replicas().count().to_string());
-    let required = switchover.primary.min_replicas.value().copied().unwrap_or_default().to_string();
+    let (fence, replicas) = (
+        FENCE_REPLICAS.to_string(),
+        switchover.replicas().count().to_string(),
+    );
+    let required = switchover
+        .primary
+        .min_replicas
+        .value()
+        .copied()
+        .unwrap_or_default()
+        .to_string();
     let effect = from.poll(
         format!("make {name} refuse writes, and wait for its replicas"),
         operations::FENCE.with(&[&fence, &replicas]),
     );
-    let revert = from.poll(format!("make {name} accept writes again"), operations::UNFENCE.with(&[&required]));
-    Step::idempotent(effect, Undo::by(revert, AppliedWhen::Idempotent, Vec::new()), COMMAND_TIMEOUT)
+    let revert = from.poll(
+        format!("make {name} accept writes again"),
+        operations::UNFENCE.with(&[&required]),
+    );
+    Step::idempotent(
+        effect,
+        Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
+        COMMAND_TIMEOUT,
+    )
 }
 
-fn has_config_on_volume(request: &PromotionRequest<'_>, member: &MemberServer, server: &Server) -> bool {
-    server.file.as_ref().is_some_and(|file| is_on_pvc(request.workload, &member.container, file))
+fn has_config_on_volume(
+    request: &PromotionRequest<'_>,
+    member: &MemberServer,
+    server: &Server,
+) -> bool {
+    server
+        .file
+        .as_ref()
+        .is_some_and(|file| is_on_pvc(request.workload, &member.container, file))
 }
 
 /// Names the master of `like` in the configuration file of a member, or none.
 fn set_master(member: &MemberServer, description: String, like: Option<&Server>) -> Effect {
-    let with = |operation: Definition, arguments: &[&str]| member.command(description, operation.with(arguments));
+    let with = |operation: Definition, arguments: &[&str]| {
+        member.command(description, operation.with(arguments))
+    };
     match like.and_then(|server| server.upstream.as_ref()) {
         Some(master) => with(operations::SET_MASTER, &[&master.host, &master.port]),
         None => with(operations::UNSET_MASTER, &[]),
@@ -143,27 +257,52 @@ fn set_master(member: &MemberServer, description: String, like: Option<&Server>)
 
 fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
     let (to, name) = (&request.candidate, &request.candidate.pod.name);
-    let (description, revert) =
-        (format!("make the data of {name} that of the master"), format!("keep {name} as a replica"));
+    let (description, revert) = (
+        format!("make the data of {name} that of the master"),
+        format!("keep {name} as a replica"),
+    );
     let (effect, revert) = if has_config_on_volume(request, request.new_primary(), candidate) {
-        (set_master(to, description, None), set_master(to, revert, Some(candidate)))
+        (
+            set_master(to, description, None),
+            set_master(to, revert, Some(candidate)),
+        )
     } else {
-        (Effect::Wait { description }, Effect::Wait { description: revert })
+        (
+            Effect::Wait { description },
+            Effect::Wait {
+                description: revert,
+            },
+        )
     };
-    let by = Box::new(Reversal { effect: revert, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() });
+    let by = Box::new(Reversal {
+        effect: revert,
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    });
     Step::idempotent(
         effect,
-        Undo::PointOfNoReturn { by, why: format!("the volumes of {name} go to the master") },
+        Undo::PointOfNoReturn {
+            by,
+            why: format!("the volumes of {name} go to the master"),
+        },
         COMMAND_TIMEOUT,
     )
 }
 
 fn handover(request: &PromotionRequest<'_>, candidate: &Server) -> Handover {
     let master = request.new_primary();
-    Handover { started_when: vec![has_loaded(master, candidate), is_master(master)], ..Handover::default() }
+    Handover {
+        started_when: vec![has_loaded(master, candidate), is_master(master)],
+        ..Handover::default()
+    }
 }
 
 fn follow(request: &PromotionRequest<'_>) -> Vec<Step> {
-    let follows = |member| wait_until(replicates_from(member, request.new_primary()), REPLICATION_TIMEOUT);
+    let follows = |member| {
+        wait_until(
+            replicates_from(member, request.new_primary()),
+            REPLICATION_TIMEOUT,
+        )
+    };
     request.siblings.iter().map(follows).collect()
 }

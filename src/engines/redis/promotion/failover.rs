@@ -8,13 +8,15 @@
 //! (rejoin) a helper pod configures the failed master as a replica; only then may its pod restart
 //! ```
 //!
-//! If its configuration file is not on its volume, it restarts as a master and becomes a replica as soon as it responds
-//! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`sentinel_failover`);
-//! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
+//! If its configuration file is not on its volume, it restarts as a master and becomes a replica as
+//! soon as it responds (`demote`); by then the Services select the new master. With Sentinel, a
+//! sentinel runs the failover (`sentinel_failover`); in a Redis Cluster a replica replaces the
+//! master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
 
 use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
 use super::failover_command::{
-    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, test_config_rewrite, test_connection,
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, test_config_rewrite,
+    test_connection,
 };
 use super::{Failover, eligibility};
 use crate::engine::promotion::step;
@@ -35,7 +37,10 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         return super::exchange::failover(failover, objections);
     }
     objections.extend(check_dns_name(&failover.request.candidate));
-    match (&failover.request.candidate.host, &failover.candidate.upstream) {
+    match (
+        &failover.request.candidate.host,
+        &failover.candidate.upstream,
+    ) {
         (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
         (_, _) => Promotion::refused(objections),
     }
@@ -53,15 +58,24 @@ impl Failover<'_> {
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
-        let mut objections: Vec<Objection> =
-            self.members().flat_map(|(member, server)| self.check_replica(member, server)).collect();
+        let mut objections: Vec<Objection> = self
+            .members()
+            .flat_map(|(member, server)| self.check_replica(member, server))
+            .collect();
         for (member, server) in self.members() {
-            let upstream = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
+            let upstream = server
+                .upstream
+                .as_ref()
+                .map(|upstream| upstream.host.as_str());
             if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
-                let measured =
-                    format!("{} replicates from {host}, not from {}", member.pod.name, self.failed_primary.pod);
+                let measured = format!(
+                    "{} replicates from {host}, not from {}",
+                    member.pod.name, self.failed_primary.pod
+                );
                 objections.push(
-                    Rule::Replicating.permanent(measured).limit("all replicas must replicate from the failed master"),
+                    Rule::Replicating
+                        .permanent(measured)
+                        .limit("all replicas must replicate from the failed master"),
                 );
             }
         }
@@ -75,14 +89,20 @@ impl Failover<'_> {
         objections
     }
 
-    /// Every replica must be disconnected from the failed master, have a complete copy, and be read-only.
+    /// Every replica must be disconnected from the failed master, have a complete copy, and be
+    /// read-only.
     pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
         let (name, from) = (&member.pod.name, &self.failed_primary.pod);
         let Some(upstream) = &server.upstream else {
             let measured = format!("{name} is a master");
-            return vec![Rule::TwoPrimaries.permanent(measured).limit("only the master may be writable")];
+            return vec![
+                Rule::TwoPrimaries
+                    .permanent(measured)
+                    .limit("only the master may be writable"),
+            ];
         };
-        let mut objections = Vec::from_iter((!upstream.read_only).then(|| eligibility::writable_replica(member)));
+        let mut objections =
+            Vec::from_iter((!upstream.read_only).then(|| eligibility::writable_replica(member)));
         if upstream.is_syncing {
             objections.push(
                 Rule::Replicating
@@ -92,9 +112,13 @@ impl Failover<'_> {
         } else if upstream.is_up {
             let measured = format!("{name} is still connected to {from}");
             objections.push(
-                Rule::PrimaryResponds.transient(measured).limit("a failover needs a master that does not respond").hint(
-                    "wait for repl-timeout (60 s by default); if the connection persists, the master is still running",
-                ),
+                Rule::PrimaryResponds
+                    .transient(measured)
+                    .limit("a failover needs a master that does not respond")
+                    .hint(
+                        "wait for repl-timeout (60 s by default); if the connection persists, the \
+                         master is still running",
+                    ),
             );
         }
         objections
@@ -109,25 +133,32 @@ impl Failover<'_> {
         let unknown = |measured| Rule::NotRead.unknown(measured);
         // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
         if self.candidate.offset <= 1
-            && !(self.candidate.has_aof && self.candidate.keys.value().is_some_and(|keys| *keys > 0))
+            && !(self.candidate.has_aof
+                && self.candidate.keys.value().is_some_and(|keys| *keys > 0))
         {
-            return vec![unknown(format!("the replication offset of {name} is unknown"))];
+            return vec![unknown(format!(
+                "the replication offset of {name} is unknown"
+            ))];
         }
         let others = others.filter_map(|(member, server)| {
             let other = &member.pod.name;
             match server.is_ahead_of(self.candidate) {
                 None => Some(
                     unknown(format!(
-                        "{name} and {other} have different replication IDs: it is unknown which one is ahead"
+                        "{name} and {other} have different replication IDs: it is unknown which \
+                         one is ahead"
                     ))
                     .hint(format!("bring {} back", self.failed_primary.pod)),
                 ),
-                Some(true) if server.replication_id != self.candidate.replication_id => {
-                    Some(not_most_advanced(other, format!("{other} has more keys than {name}")))
-                }
+                Some(true) if server.replication_id != self.candidate.replication_id => Some(
+                    not_most_advanced(other, format!("{other} has more keys than {name}")),
+                ),
                 Some(true) => Some(not_most_advanced(
                     other,
-                    format!("{name} is at replication offset {}, {other} at {}", self.candidate.offset, server.offset),
+                    format!(
+                        "{name} is at replication offset {}, {other} at {}",
+                        self.candidate.offset, server.offset
+                    ),
                 )),
                 Some(false) => None,
             }
@@ -140,21 +171,44 @@ impl Failover<'_> {
         // All servers of a StatefulSet use the same port.
         let port = upstream.port.as_str();
         let servers = self.members().map(|(_, server)| server);
-        let Promotion { rejoin, demote_on_return, .. } =
-            rejoin(self.request.workload, self.failed_primary, servers, to, (host, port));
+        let Promotion {
+            rejoin,
+            demote_on_return,
+            ..
+        } = rejoin(
+            self.request.workload,
+            self.failed_primary,
+            servers,
+            to,
+            (host, port),
+        );
         let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
-        let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
+        let connection_tests = members
+            .iter()
+            .map(|member| test_connection(member, to, host, port));
         let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
-        let mut promote = self.promote(to.command(description, operations::PROMOTE.with(&[])), COMMAND_TIMEOUT);
+        let mut promote = self.promote(
+            to.command(description, operations::PROMOTE.with(&[])),
+            COMMAND_TIMEOUT,
+        );
         promote.ensures.push(has_data(to, self.candidate));
         Promotion {
             notes: self.notes(rejoin.is_some()),
-            before: connection_tests.chain([test_config_rewrite(to, operations::REWRITE_CONFIG.with(&[]))]).collect(),
+            before: connection_tests
+                .chain([test_config_rewrite(
+                    to,
+                    operations::REWRITE_CONFIG.with(&[]),
+                )])
+                .collect(),
             promote: vec![promote],
             restart_risk: self.restart_risk(),
             // A promotion that was interrupted counts as done without it.
             after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
-                .chain(members.iter().map(|member| replicate_from(member, to, host, port)))
+                .chain(
+                    members
+                        .iter()
+                        .map(|member| replicate_from(member, to, host, port)),
+                )
                 .collect(),
             rejoin,
             demote_on_return,
@@ -162,52 +216,87 @@ impl Failover<'_> {
         }
     }
 
-    /// The members have the same configuration. The AOF survives the process, but its end may not survive the node.
+    /// The members have the same configuration. The AOF survives the process, but its end may not
+    /// survive the node.
     pub(super) fn restart_risk(&self) -> Option<String> {
         let from = &self.failed_primary.pod;
-        (!self.candidate.has_aof || !self.failed_primary.node_ready)
-            .then(|| format!("{from} would restart with older data than its replicas, and they would resync from it"))
+        (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
+            format!(
+                "{from} would restart with older data than its replicas, and they would resync \
+                 from it"
+            )
+        })
     }
 
     /// Describes the data loss, which does not depend on how the candidate is promoted.
     pub(super) fn base_promotion(&self) -> Promotion {
         let loss = self.data_loss();
-        let estimate = loss.estimate.as_ref().map(|estimate| format!("; {estimate}")).unwrap_or_default();
+        let estimate = loss
+            .estimate
+            .as_ref()
+            .map(|estimate| format!("; {estimate}"))
+            .unwrap_or_default();
         let from = &self.failed_primary.pod;
         Promotion {
-            summary: format!("failover discards data that exists only on {from}; its size is unknown{estimate}"),
+            summary: format!(
+                "failover discards data that exists only on {from}; its size is unknown{estimate}"
+            ),
             loss: Some(loss),
             ..Promotion::default()
         }
     }
 
-    /// Returns the data loss. The latest offset of a master is only in its memory, so the loss is unknown.
+    /// Returns the data loss. The latest offset of a master is only in its memory, so the loss is
+    /// unknown.
     fn data_loss(&self) -> DataLoss {
-        let why = format!("the last replication offset of {} is unknown", self.failed_primary.pod);
-        let since = match self.candidate.upstream.as_ref().and_then(|upstream| upstream.down_seconds) {
+        let why = format!(
+            "the last replication offset of {} is unknown",
+            self.failed_primary.pod
+        );
+        let since = match self
+            .candidate
+            .upstream
+            .as_ref()
+            .and_then(|upstream| upstream.down_seconds)
+        {
             Some(seconds) => format!("lost its connection {seconds} s ago"),
             None => "does not report when it lost its connection".to_owned(),
         };
         let name = self.candidate_name();
-        let estimate = match self.candidate.keys.value().filter(|_| self.candidate.offset <= 1) {
+        let estimate = match self
+            .candidate
+            .keys
+            .value()
+            .filter(|_| self.candidate.offset <= 1)
+        {
             Some(keys) => format!(
                 "{name} has restarted, and has {} from its append-only file",
                 crate::phrase::count(*keys, "key")
             ),
-            None => format!("{name} has replicated up to offset {}, and {since}", self.candidate.offset),
+            None => format!(
+                "{name} has replicated up to offset {}, and {since}",
+                self.candidate.offset
+            ),
         };
-        DataLoss { estimate: Some(estimate), ..DataLoss::unknown(why) }
+        DataLoss {
+            estimate: Some(estimate),
+            ..DataLoss::unknown(why)
+        }
     }
 
     fn notes(&self, is_on_pvc: bool) -> Vec<String> {
         let (to, from) = (self.candidate_name(), self.failed_primary.pod.as_str());
         let rejoin_note = if is_on_pvc {
-            format!("{from} resyncs from {to} when it rejoins, and discards data that exists only on {from}")
+            format!(
+                "{from} resyncs from {to} when it rejoins, and discards data that exists only on \
+                 {from}"
+            )
         } else {
             format!(
-                "{from} has no configuration file on its volume: it restarts as a master, and becomes a replica of \
-                 {to} as soon as it responds; writes that clients send directly to {from} before that are lost; this \
-                 repeats after every restart of {from}, and {to} restarts as its replica: change the roles in the pod template"
+                "{from} has no configuration file on its volume: it restarts as a master, and \
+                 becomes a replica of {to} as soon as it responds; writes that clients send \
+                 directly to {from} before that are lost; this repeats after every restart of \
+                 {from}, and {to} restarts as its replica: change the roles in the pod template"
             )
         };
         let mut notes = vec![rejoin_note];
@@ -216,7 +305,8 @@ impl Failover<'_> {
             && required as usize > followers
         {
             notes.push(format!(
-                "{to} refuses writes until {from} replicates from it (min-replicas-to-write {required})"
+                "{to} refuses writes until {from} replicates from it (min-replicas-to-write \
+                 {required})"
             ));
         }
         notes
@@ -225,21 +315,41 @@ impl Failover<'_> {
     /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
     pub(super) fn promote(&self, effect: Effect, timeout: Timeout) -> Step {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        let (name, run_id) = (&to.pod.name, self.candidate.run_id.as_deref().unwrap_or_default());
+        let (name, run_id) = (
+            &to.pod.name,
+            self.candidate.run_id.as_deref().unwrap_or_default(),
+        );
         let reversal = Reversal {
-            effect: to.command(format!("keep {name} as a replica"), operations::CHECK_STILL_REPLICA.with(&[run_id])),
+            effect: to.command(
+                format!("keep {name} as a replica"),
+                operations::CHECK_STILL_REPLICA.with(&[run_id]),
+            ),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
-        let why = format!("data that exists only on {from} is lost, and {from} rejoins as a replica of {name}");
-        let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
-        let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, timeout);
-        Step { requires: vec![is_most_advanced(to, from)], ..step }
+        let why = format!(
+            "data that exists only on {from} is lost, and {from} rejoins as a replica of {name}"
+        );
+        let undo = Undo::PointOfNoReturn {
+            by: Box::new(reversal),
+            why,
+        };
+        let step = step(
+            effect,
+            AppliedWhen::Observed(is_master(to)),
+            vec![is_master(to)],
+            undo,
+            timeout,
+        );
+        Step {
+            requires: vec![is_most_advanced(to, from)],
+            ..step
+        }
     }
 }
 
-/// How the failed master becomes a replica of `to`: in a helper pod if all `servers` have the same configuration file on a PVC, otherwise
-/// as soon as it responds.
+/// How the failed master becomes a replica of `to`: in a helper pod if all `servers` have the same
+/// configuration file on a PVC, otherwise as soon as it responds.
 pub(super) fn rejoin<'s>(
     workload: &Workload,
     failed: &FailedPrimary,
@@ -254,18 +364,26 @@ pub(super) fn rejoin<'s>(
             && eligibility::is_on_pvc(workload, &failed.container, file)
     });
     let rejoin = file.map(|file| Rejoin {
-        description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
+        description: format!(
+            "configure {from} to start as a replica of {}, in a helper pod",
+            to.pod.name
+        ),
         operation: operations::CONFIGURE_REPLICA.with(&[file, host, port]),
         input: Some(to.process(operations::ROLE.with(&[]))),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
-        why: format!("{from} must not start as a second master while {} is the master", to.pod.name),
+        why: format!(
+            "{from} must not start as a second master while {} is the master",
+            to.pod.name
+        ),
         rejoined_when: vec![pod_replicates_from(from, to)],
         after: Vec::new(),
     });
     Promotion {
         rejoin,
-        demote_on_return: file.is_none().then(|| demote((workload, from), to, host, port)),
+        demote_on_return: file
+            .is_none()
+            .then(|| demote((workload, from), to, host, port)),
         ..Promotion::default()
     }
 }
@@ -277,15 +395,26 @@ pub(in crate::engines::redis) fn demote(
     host: &str,
     port: &str,
 ) -> Step {
-    let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
+    let description = format!(
+        "make {from} replicate from {} as soon as it responds",
+        to.pod.name
+    );
     let arguments = [&format!("{from}.{}", set.service), port, host, port];
     let demote = step(
         to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
-        Undo::Impossible { why: format!("{from} must not remain a second master while {} is the master", to.pod.name) },
+        Undo::Impossible {
+            why: format!(
+                "{from} must not remain a second master while {} is the master",
+                to.pod.name
+            ),
+        },
         REPLICATION_TIMEOUT,
     );
     // `kubectl apply` may have reverted the selector of a Service.
-    Step { requires: vec![Check::Route(RouteIs::Avoiding(from.into()))], ..demote }
+    Step {
+        requires: vec![Check::Route(RouteIs::Avoiding(from.into()))],
+        ..demote
+    }
 }

@@ -14,7 +14,8 @@ pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 /// Timeout for a member to replicate from the new master, including a full sync.
 pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
 
-/// How long writes may be paused for the candidate, in milliseconds, before the master cancels the failover.
+/// How long writes may be paused for the candidate, in milliseconds, before the master cancels the
+/// failover.
 const FAILOVER_TIMEOUT_MS: &str = "20000";
 
 fn name(member: &MemberServer) -> &str {
@@ -24,7 +25,8 @@ fn name(member: &MemberServer) -> &str {
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
-    let address = eligibility::listed_candidate(switchover).map(|row| (row.host.clone(), row.port.clone()));
+    let address =
+        eligibility::listed_candidate(switchover).map(|row| (row.host.clone(), row.port.clone()));
     let host = switchover.request.candidate.host.clone();
     let (Some(address), Some(host)) = (address, host) else {
         if objections.is_empty() {
@@ -41,11 +43,15 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, switchover.candidate));
     Promotion {
-        objections: eligibility::check_role_saved(switchover.request.workload, switchover.members())
-            .into_iter()
-            .collect(),
+        objections: eligibility::check_role_saved(
+            switchover.request.workload,
+            switchover.members(),
+        )
+        .into_iter()
+        .collect(),
         summary: format!(
-            "no data loss; writes pause until {} has caught up, usually for milliseconds, at most for 20 s",
+            "no data loss; writes pause until {} has caught up, usually for milliseconds, at most \
+             for 20 s",
             name(to)
         ),
         notes: eligibility::notes(switchover),
@@ -61,74 +67,126 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 }
 
 /// The old master tests its replication credentials on the candidate before anything is changed.
-pub(super) fn test_connection(from: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
-    let description = format!("check that {} can connect to {} as its replica", name(from), name(to));
+pub(super) fn test_connection(
+    from: &MemberServer,
+    to: &MemberServer,
+    host: &str,
+    port: &str,
+) -> Step {
+    let description = format!(
+        "check that {} can connect to {} as its replica",
+        name(from),
+        name(to)
+    );
     let effect = from.command(description, operations::TEST_CONNECTION.with(&[host, port]));
     step(
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
-        Undo::NotNeeded { why: "it only tests the connection".to_owned() },
+        Undo::NotNeeded {
+            why: "it only tests the connection".to_owned(),
+        },
         COMMAND_TIMEOUT,
     )
 }
 
 /// Makes a member save its configuration, including its role.
 pub(super) fn test_config_rewrite(member: &MemberServer, operation: Operation) -> Step {
-    let description = format!("check that {} can save its configuration (CONFIG REWRITE)", name(member));
+    let description = format!(
+        "check that {} can save its configuration (CONFIG REWRITE)",
+        name(member)
+    );
     let effect = member.command(description, operation);
     step(
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
-        Undo::NotNeeded { why: "it only saves the current configuration".to_owned() },
+        Undo::NotNeeded {
+            why: "it only saves the current configuration".to_owned(),
+        },
         COMMAND_TIMEOUT,
     )
 }
 
 /// Makes the master switch roles with the candidate.
 fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
-    let description = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
+    let description = format!(
+        "switch the master from {} to {} (FAILOVER)",
+        name(from),
+        name(to)
+    );
     let effect = from.command(
         description,
-        operations::SWITCHOVER.with(&[host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host)]),
+        operations::SWITCHOVER.with(&[
+            host,
+            port,
+            FAILOVER_TIMEOUT_MS,
+            to.host.as_deref().unwrap_or(host),
+        ]),
     );
     let reversal = Reversal {
-        effect: from.poll(format!("keep {} as the master", name(from)), operations::CANCEL_SWITCHOVER.with(&[])),
+        effect: from.poll(
+            format!("keep {} as the master", name(from)),
+            operations::CANCEL_SWITCHOVER.with(&[]),
+        ),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from)],
     };
     let why = format!("promote {} to switch back", name(from));
-    let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
-    step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT)
+    let undo = Undo::PointOfNoReturn {
+        by: Box::new(reversal),
+        why,
+    };
+    step(
+        effect,
+        AppliedWhen::Observed(is_master(to)),
+        vec![is_master(to)],
+        undo,
+        COMMAND_TIMEOUT,
+    )
 }
 
 /// Saves the role of the new master, and makes all other members replicate from it.
 fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let others = switchover.future_replicas();
-    let disconnect = switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
-    [save_role(to, operations::CLEAN_CONFIG.with(&[])), disconnect]
-        .into_iter()
-        .chain(others.map(|member| replicate_from(member, to, host, port)))
-        .collect()
+    let disconnect = switchover
+        .from
+        .disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
+    [
+        save_role(to, operations::CLEAN_CONFIG.with(&[])),
+        disconnect,
+    ]
+    .into_iter()
+    .chain(others.map(|member| replicate_from(member, to, host, port)))
+    .collect()
 }
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.
 pub(super) fn save_role(master: &MemberServer, operation: Operation) -> Step {
     let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
     let effect = master.command(description, operation.clone());
-    Step { effect, ..test_config_rewrite(master, operation) }
+    Step {
+        effect,
+        ..test_config_rewrite(master, operation)
+    }
 }
 
 /// Makes a member replicate from the new master, and saves its configuration.
-pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
+pub(super) fn replicate_from(
+    member: &MemberServer,
+    to: &MemberServer,
+    host: &str,
+    port: &str,
+) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
     step(
         member.command(description, operations::CHANGE_MASTER.with(&[host, port])),
         AppliedWhen::Idempotent,
         vec![replicates_from(member, to)],
-        Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() },
+        Undo::NotNeeded {
+            why: "replicas always replicate from the current master".to_owned(),
+        },
         REPLICATION_TIMEOUT,
     )
 }

@@ -6,8 +6,9 @@
 //! after    make all others replicate from the candidate by its stable DNS name, and save that
 //! ```
 //!
-//! With Sentinel, the sentinels promote the replica while the master refuses writes. In a Redis Cluster, a replica replaces the master of
-//! its own slots with one command. A master that does not respond needs a failover (`failover`).
+//! With Sentinel, the sentinels promote the replica while the master refuses writes. In a Redis
+//! Cluster, a replica replaces the master of its own slots with one command. A master that does not
+//! respond needs a failover (`failover`).
 
 mod check;
 mod cluster_failover;
@@ -25,7 +26,9 @@ mod tests;
 
 use super::former_pods::{Former, forget};
 use super::server::Server;
-use super::topology::{Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
+use super::topology::{
+    Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods,
+};
 use crate::engine::replication::{self, Replication};
 use crate::engine::{FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
@@ -72,7 +75,10 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     }
     let mut promotion = replication::plan(answers, request, &probed_pods);
     if request.exchange.is_none() {
-        promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
+        promotion.objections.extend(eligibility::check_durability(
+            &request.candidate.pod.name,
+            &probed_pods,
+        ));
     }
     promotion
 }
@@ -82,13 +88,23 @@ pub(super) const MANAGER: FailoverManager = FailoverManager {
     is_active: |answers| is_managed(&read_pods(answers.pods, answers.outputs)),
     overrules_operator: |_| false,
     check_no_other: |answers| check_no_other_sentinels(&read_pods(answers.pods, answers.outputs)),
-    stays_primary: |member| vec![check::is_master(member), check::sentinels_report_master(member)],
+    stays_primary: |member| {
+        vec![
+            check::is_master(member),
+            check::sentinels_report_master(member),
+        ]
+    },
     forget_former_pods: |answers, after_restart| {
-        let former = if after_restart { Former::Restarted } else { Former::Listed };
+        let former = if after_restart {
+            Former::Restarted
+        } else {
+            Former::Listed
+        };
         forget(&read_pods(answers.pods, answers.outputs), former)
     },
     quorum_loss_hint: |answers| {
-        is_cluster(&read_pods(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
+        is_cluster(&read_pods(answers.pods, answers.outputs))
+            .then_some(cluster_failover_force::TAKEOVER_HINT)
     },
 };
 
@@ -98,18 +114,30 @@ fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
         return None;
     }
     let rule = "they would choose another master, and writes would be lost";
-    probed_pods.iter().find_map(|probed| match &probed.server()?.sentinels {
-        Known::Value(0) => None,
-        Known::Value(_) => {
-            let measured = format!("sentinels monitor {}, and do not respond to its pod", probed.name());
-            let objection = Rule::OtherManager.permanent(measured).limit(rule);
-            Some(objection.hint("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"))
-        }
-        Known::Unknown(why) => {
-            let measured = format!("it is unknown whether sentinels monitor {} ({why})", probed.name());
-            Some(Rule::OtherManager.unknown(measured).limit(rule))
-        }
-    })
+    probed_pods
+        .iter()
+        .find_map(|probed| match &probed.server()?.sentinels {
+            Known::Value(0) => None,
+            Known::Value(_) => {
+                let measured = format!(
+                    "sentinels monitor {}, and do not respond to its pod",
+                    probed.name()
+                );
+                let objection = Rule::OtherManager.permanent(measured).limit(rule);
+                Some(
+                    objection.hint(
+                        "run `SENTINEL FAILOVER` on one of them; it can lose the last writes",
+                    ),
+                )
+            }
+            Known::Unknown(why) => {
+                let measured = format!(
+                    "it is unknown whether sentinels monitor {} ({why})",
+                    probed.name()
+                );
+                Some(Rule::OtherManager.unknown(measured).limit(rule))
+            }
+        })
 }
 
 /// Returns why a server may start with another role: only a configuration file on a PVC keeps it.
@@ -121,30 +149,55 @@ pub(super) fn unsaved_role(
 ) -> Option<String> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let server = probed_pods.named(pod.as_str())?.server()?;
-    if !server.file.as_ref().is_some_and(|file| is_on_pvc(workload, container, file)) {
+    if !server
+        .file
+        .as_ref()
+        .is_some_and(|file| is_on_pvc(workload, container, file))
+    {
         return Some("it has no configuration file on a PVC".to_owned());
     }
-    workload.role_variable().map(|name| format!("the pods start with fixed roles (environment variable {name})"))
+    workload
+        .role_variable()
+        .map(|name| format!("the pods start with fixed roles (environment variable {name})"))
 }
 
-/// Without a configuration file on its volume, every new pod has the role that the template gives it.
-pub(super) fn why_master_stays(answers: &ProbeAnswers<'_>, workload: &Workload, _: &PodName) -> Option<Objection> {
+/// Without a configuration file on its volume, every new pod has the role that the template gives
+/// it.
+pub(super) fn why_master_stays(
+    answers: &ProbeAnswers<'_>,
+    workload: &Workload,
+    _: &PodName,
+) -> Option<Objection> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let members = probed_pods.responding().filter_map(|(probed, server)| {
-        Some((MemberServer::in_container(probed.pod, super::ENGINE.recognition.container(probed.pod)?), server))
+        Some((
+            MemberServer::in_container(
+                probed.pod,
+                super::ENGINE.recognition.container(probed.pod)?,
+            ),
+            server,
+        ))
     });
     let members: Vec<_> = members.collect();
-    eligibility::check_role_saved(workload, members.iter().map(|(member, server)| (member, *server)))
+    eligibility::check_role_saved(
+        workload,
+        members.iter().map(|(member, server)| (member, *server)),
+    )
 }
 
-/// Finds a replica whose role is only in memory, although its configuration file survives a restart.
+/// Finds a replica whose role is only in memory, although its configuration file survives a
+/// restart.
 pub(super) fn saved_as_master(
     answers: &ProbeAnswers<'_>,
     workload: &Workload,
     pod: &PodName,
     container: &ContainerName,
 ) -> Option<String> {
-    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+    let server = Server::read(
+        answers.outputs,
+        answers.pods.iter().find(|one| one.name() == *pod)?,
+    )
+    .ok()?;
     let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
     (names_no_master && is_on_pvc(workload, container, server.file.as_ref()?))
         .then(|| "its configuration file has no replicaof; add that line".to_owned())
@@ -153,8 +206,14 @@ pub(super) fn saved_as_master(
 /// Returns the master of a replica's shard in a Redis Cluster.
 pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let own = probed_pods.iter().find(|probed| probed.name() == candidate.0)?.node()?;
+    let own = probed_pods
+        .iter()
+        .find(|probed| probed.name() == candidate.0)?
+        .node()?;
     let master = own.master.as_deref()?;
     let is_master = |probed: &&ProbedPod<'_>| probed.node().is_some_and(|node| node.id == master);
-    probed_pods.iter().find(is_master).map(|probed| probed.pod.name())
+    probed_pods
+        .iter()
+        .find(is_master)
+        .map(|probed| probed.pod.name())
 }

@@ -13,7 +13,10 @@ use crate::model::Rule;
 use crate::plan::{AppliedWhen, Step, Undo};
 
 /// Returns the steps that are missing; `None` if a member does not respond.
-pub(in crate::engines::redis) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+pub(in crate::engines::redis) fn repair(
+    answers: &ProbeAnswers<'_>,
+    request: &RepairRequest<'_>,
+) -> Option<Promotion> {
     let (to, name) = (&request.primary, request.primary.pod.name.as_str());
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let (master, replicas) = request.read_all(&probed_pods)?;
@@ -21,52 +24,114 @@ pub(in crate::engines::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Re
     if let Some(fenced) = request.fenced {
         let servers = replicas.iter().map(|(_, server)| *server).chain([master]);
         // Replicas may use a port other than the one that the master reports, for TLS.
-        let port = servers.clone().find_map(|server| Some(&server.upstream.as_ref()?.port)).or(master.port.as_ref())?;
-        repair = rejoin(request.workload, fenced, servers, to, (to.host.as_deref()?, port));
+        let port = servers
+            .clone()
+            .find_map(|server| Some(&server.upstream.as_ref()?.port))
+            .or(master.port.as_ref())?;
+        repair = rejoin(
+            request.workload,
+            fenced,
+            servers,
+            to,
+            (to.host.as_deref()?, port),
+        );
     }
     let needs_promotion = master.upstream.is_some();
     if needs_promotion {
         for (member, server) in replicas.iter().chain([&(to, master)]) {
-            let host = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
-            repair.objections.extend(request.check_upstream(answers, member, host));
+            let host = server
+                .upstream
+                .as_ref()
+                .map(|upstream| upstream.host.as_str());
+            repair
+                .objections
+                .extend(request.check_upstream(answers, member, host));
         }
-        repair.objections.extend(check_role_saved(request.workload, replicas.iter().copied().chain([(to, master)])));
-        let effect = to.command(format!("promote {name} (REPLICAOF NO ONE)"), operations::PROMOTE.with(&[]));
-        let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
-        let promote = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT);
-        let discarded = replicas.iter().filter(|(_, server)| !contains(master, server));
-        let discarded: Vec<&str> = discarded.map(|(member, _)| member.pod.name.as_str()).collect();
-        repair.promote.push(Step { requires: vec![has_highest_offset(to, &discarded)], ..promote });
+        repair.objections.extend(check_role_saved(
+            request.workload,
+            replicas.iter().copied().chain([(to, master)]),
+        ));
+        let effect = to.command(
+            format!("promote {name} (REPLICAOF NO ONE)"),
+            operations::PROMOTE.with(&[]),
+        );
+        let undo = Undo::Impossible {
+            why: "switch over with `kubectl stateful promote`".to_owned(),
+        };
+        let promote = step(
+            effect,
+            AppliedWhen::Observed(is_master(to)),
+            vec![is_master(to)],
+            undo,
+            COMMAND_TIMEOUT,
+        );
+        let discarded = replicas
+            .iter()
+            .filter(|(_, server)| !contains(master, server));
+        let discarded: Vec<&str> = discarded
+            .map(|(member, _)| member.pod.name.as_str())
+            .collect();
+        repair.promote.push(Step {
+            requires: vec![has_highest_offset(to, &discarded)],
+            ..promote
+        });
     }
     repair.after.extend(
-        (needs_promotion || request.has_leftovers).then(|| save_role(to, operations::REWRITE_CONFIG.with(&[]))),
+        (needs_promotion || request.has_leftovers)
+            .then(|| save_role(to, operations::REWRITE_CONFIG.with(&[]))),
     );
     for (member, server) in &replicas {
         let upstream = server.upstream.as_ref()?;
-        if probed_pods.named(name)?.is_host(&upstream.host) && !needs_promotion && !request.has_leftovers {
+        if probed_pods.named(name)?.is_host(&upstream.host)
+            && !needs_promotion
+            && !request.has_leftovers
+        {
             continue;
         }
         if !contains(master, server) {
             let replica = &member.pod.name;
-            let measured =
-                format!("{replica} may have data that {name} does not have (replication IDs or offsets differ)");
-            let objection = Rule::Lag.permanent(measured).limit("a resync replaces all data of a replica");
-            repair
-                .objections
-                .push(objection.hint(format!("promote {replica}, or discard its data")).under(Rule::Diverged));
+            let measured = format!(
+                "{replica} may have data that {name} does not have (replication IDs or offsets \
+                 differ)"
+            );
+            let objection = Rule::Lag
+                .permanent(measured)
+                .limit("a resync replaces all data of a replica");
+            repair.objections.push(
+                objection
+                    .hint(format!("promote {replica}, or discard its data"))
+                    .under(Rule::Diverged),
+            );
         }
-        repair.after.push(replicate_from(member, to, to.host.as_deref()?, &upstream.port));
+        repair.after.push(replicate_from(
+            member,
+            to,
+            to.host.as_deref()?,
+            &upstream.port,
+        ));
     }
-    let last_step = repair.after.last_mut().or(repair.demote_on_return.as_mut()).map(|step| &mut step.ensures);
-    if let Some(ensures) = last_step.or(repair.rejoin.as_mut().map(|rejoin| &mut rejoin.rejoined_when)) {
+    let last_step = repair
+        .after
+        .last_mut()
+        .or(repair.demote_on_return.as_mut())
+        .map(|step| &mut step.ensures);
+    if let Some(ensures) = last_step.or(repair
+        .rejoin
+        .as_mut()
+        .map(|rejoin| &mut rejoin.rejoined_when))
+    {
         ensures.push(has_data(to, master));
     }
     Some(repair)
 }
 
-/// Whether a server has all data of a replica. The offset of a master grows while the members are probed.
+/// Whether a server has all data of a replica. The offset of a master grows while the members are
+/// probed.
 pub(super) fn contains(server: &Server, replica: &Server) -> bool {
-    let is_ancestor = |(id, end): &(String, u64)| *id == replica.replication_id && replica.offset < *end;
+    let is_ancestor =
+        |(id, end): &(String, u64)| *id == replica.replication_id && replica.offset < *end;
     server.previous_history.as_ref().is_some_and(is_ancestor)
-        || replica.comparable_offset(server).is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)
+        || replica
+            .comparable_offset(server)
+            .is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)
 }

@@ -1,10 +1,13 @@
-//! Failover with Sentinel when the sentinels have not replaced the failed master by themselves: too few of them agreed.
+//! Failover with Sentinel when the sentinels have not replaced the failed master by themselves: too
+//! few of them agreed.
 //!
-//! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as that responds. So its pod is
-//! deleted only after the promotion, and may start again immediately.
+//! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as
+//! that responds. So its pod is deleted only after the promotion, and may start again immediately.
 
 use super::Failover;
-use super::check::{is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
+use super::check::{
+    is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master,
+};
 use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
 use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion};
@@ -14,8 +17,8 @@ use crate::model::{Objection, Rule};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Undo};
 
 /// The note on a side effect of every failover by Sentinel.
-pub(super) const SAVES_PASSWORDS: &str =
-    "the sentinels run CONFIG REWRITE, which saves passwords from arguments in the configuration files";
+pub(super) const SAVES_PASSWORDS: &str = "the sentinels run CONFIG REWRITE, which saves passwords \
+    from arguments in the configuration files";
 
 /// A sentinel that monitors the failed master and lists the candidate.
 struct Sentinel<'s> {
@@ -30,11 +33,19 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     objections.extend(check_no_failover_running(failover));
     let siblings = failover.siblings.iter().copied();
     objections.extend(check_priorities(&to.pod.name, failover.candidate, siblings));
-    let (Some(sentinel), Some(priority)) = (usable_sentinel(failover), failover.candidate.priority) else {
-        let measured =
-            format!("no responding sentinel monitors {} and lists {}", failover.failed_primary.pod, to.pod.name);
+    let (Some(sentinel), Some(priority)) = (usable_sentinel(failover), failover.candidate.priority)
+    else {
+        let measured = format!(
+            "no responding sentinel monitors {} and lists {}",
+            failover.failed_primary.pod, to.pod.name
+        );
         let rule = "a sentinel must run the failover";
-        objections.push(Rule::Manager.unknown(measured).limit(rule).hint("bring a sentinel back first"));
+        objections.push(
+            Rule::Manager
+                .unknown(measured)
+                .limit(rule)
+                .hint("bring a sentinel back first"),
+        );
         return Promotion::refused(objections);
     };
     if !objections.is_empty() {
@@ -46,19 +57,24 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
             SAVES_PASSWORDS.to_owned(),
             "clients that use Sentinel get the address of the new master from it".to_owned(),
             format!(
-                "the sentinels make {} a replica when it restarts, and discard data that exists only there; too few \
-                 sentinels agreed on an automatic failover: check which ones are missing, and the quorum",
+                "the sentinels make {} a replica when it restarts, and discard data that exists \
+                 only there; too few sentinels agreed on an automatic failover: check which ones \
+                 are missing, and the quorum",
                 failover.failed_primary.pod
             ),
         ],
         interim_notes: vec![format!(
-            "{} is stopped only after the promotion: if it responds again before that, it is a second master",
+            "{} is stopped only after the promotion: if it responds again before that, it is a \
+             second master",
             failover.failed_primary.pod
         )],
         before: vec![raise_priority(to, priority, name)],
         promote: vec![trigger_failover(failover, &sentinel)],
         after: vec![restore_priority(failover, priority, name)],
-        rejoins_when: Some(pod_replicates_from(failover.failed_primary.pod.as_str(), to)),
+        rejoins_when: Some(pod_replicates_from(
+            failover.failed_primary.pod.as_str(),
+            to,
+        )),
         ..failover.base_promotion()
     }
 }
@@ -71,16 +87,19 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
         let name = probed.sentinel_name();
         for monitored in probed.sentinel_views().into_iter().flatten().flatten() {
             if monitored.failover_in_progress {
-                let measured = format!("{name} is already running a failover of {}", monitored.name);
-                objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
+                let measured =
+                    format!("{name} is already running a failover of {}", monitored.name);
+                objections.push(
+                    Rule::Manager
+                        .transient(measured)
+                        .limit("only one failover can run at a time"),
+                );
             }
             if !failover.is_failed_primary(&monitored.master.host) {
                 let measured = format!("{name} reports {} as the master", monitored.master.host);
-                objections.push(
-                    Rule::Manager
-                        .permanent(measured)
-                        .limit(format!("a sentinel can replace only its own master, not {from}")),
-                );
+                objections.push(Rule::Manager.permanent(measured).limit(format!(
+                    "a sentinel can replace only its own master, not {from}"
+                )));
             }
         }
     }
@@ -91,12 +110,22 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
 fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
     let mut all: Vec<&ProbedPod<'_>> = failover.probed_pods.iter().collect();
     all.sort_by_key(|probed| probed.name() == failover.failed_primary.pod.as_str());
-    let candidate = all.iter().find(|probed| probed.name() == failover.request.candidate.pod.name)?;
+    let candidate = all
+        .iter()
+        .find(|probed| probed.name() == failover.request.candidate.pod.name)?;
     all.iter().find_map(|probed| {
         let views = probed.sentinel_views()?.as_ref().ok()?;
-        let monitored = views.first().filter(|first| views.iter().all(|view| view.name == first.name))?;
-        monitored.replicas.iter().find(|replica| candidate.is_host(&replica.host))?;
-        Some(Sentinel { probed, process: probed.ask_sentinel(FAILOVER, &monitored.name)? })
+        let monitored = views
+            .first()
+            .filter(|first| views.iter().all(|view| view.name == first.name))?;
+        monitored
+            .replicas
+            .iter()
+            .find(|replica| candidate.is_host(&replica.host))?;
+        Some(Sentinel {
+            probed,
+            process: probed.ask_sentinel(FAILOVER, &monitored.name)?,
+        })
     })
 }
 
@@ -107,8 +136,14 @@ fn set_priority(to: &MemberServer, description: String, value: &str) -> Effect {
 /// Makes the sentinel prefer the candidate.
 fn raise_priority(to: &MemberServer, priority: u32, sentinel: &str) -> Step {
     let name = &to.pod.name;
-    let description = format!("make the sentinel of {sentinel} prefer {name} (replica-priority {HIGHEST_PRIORITY})");
-    let revert = set_priority(to, format!("restore replica-priority {priority} on {name}"), &priority.to_string());
+    let description = format!(
+        "make the sentinel of {sentinel} prefer {name} (replica-priority {HIGHEST_PRIORITY})"
+    );
+    let revert = set_priority(
+        to,
+        format!("restore replica-priority {priority} on {name}"),
+        &priority.to_string(),
+    );
     let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
     step(
         set_priority(to, description, HIGHEST_PRIORITY),
@@ -122,9 +157,22 @@ fn raise_priority(to: &MemberServer, priority: u32, sentinel: &str) -> Step {
 /// Makes the sentinel run the failover.
 fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let to = &failover.request.candidate;
-    let description = format!("make {} promote {} (SENTINEL FAILOVER)", sentinel.probed.sentinel_name(), to.pod.name);
-    let Process { pod, container, operation } = sentinel.process.clone();
-    let effect = Effect::Command { pod, container, description, operation };
+    let description = format!(
+        "make {} promote {} (SENTINEL FAILOVER)",
+        sentinel.probed.sentinel_name(),
+        to.pod.name
+    );
+    let Process {
+        pod,
+        container,
+        operation,
+    } = sentinel.process.clone();
+    let effect = Effect::Command {
+        pod,
+        container,
+        description,
+        operation,
+    };
     // If the old master responds again by then, the next step must still delete its pod.
     let promoted = is_promoted(to, failover.failed_primary.pod.as_str());
     Step {
@@ -134,16 +182,24 @@ fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
     }
 }
 
-/// Restores the priority of the new master. The sentinel must report it, and all others must replicate from it.
+/// Restores the priority of the new master. The sentinel must report it, and all others must
+/// replicate from it.
 fn restore_priority(failover: &Failover<'_>, priority: u32, sentinel: &str) -> Step {
     let to = &failover.request.candidate;
     let description = format!("restore replica-priority {priority} on {}", to.pod.name);
-    let others = failover.siblings.iter().map(|(member, _)| replicates_from(member, to));
+    let others = failover
+        .siblings
+        .iter()
+        .map(|(member, _)| replicates_from(member, to));
     step(
         set_priority(to, description, &priority.to_string()),
         AppliedWhen::Idempotent,
-        std::iter::once(sentinel_reports_master(to, sentinel)).chain(others).collect(),
-        Undo::NotNeeded { why: "it restores the original value".to_owned() },
+        std::iter::once(sentinel_reports_master(to, sentinel))
+            .chain(others)
+            .collect(),
+        Undo::NotNeeded {
+            why: "it restores the original value".to_owned(),
+        },
         STEP_TIMEOUT,
     )
 }

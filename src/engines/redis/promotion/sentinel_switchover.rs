@@ -1,11 +1,13 @@
 //! Switchover with Sentinel, which must promote the requested replica.
 //!
-//! `SENTINEL FAILOVER` treats the master as dead: writes that are not replicated are lost, and the old master stays
-//! writable for seconds. So it refuses writes from before the failover until it replicates from the candidate.
+//! `SENTINEL FAILOVER` treats the master as dead: writes that are not replicated are lost, and the
+//! old master stays writable for seconds. So it refuses writes from before the failover until it
+//! replicates from the candidate.
 
 use super::check::{
-    all_caught_up, has_data, has_priority, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
-    sentinel_reports_master, sentinels_prefer, sentinels_report_master,
+    all_caught_up, has_data, has_priority, is_fenced, is_master, is_not_being_replaced,
+    is_promoted, replicates_from, sentinel_reports_master, sentinels_prefer,
+    sentinels_report_master,
 };
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
@@ -35,31 +37,51 @@ struct Sentinel<'c> {
     name: String,
 }
 
-pub(super) const FAILOVER: [Definition; 2] = [operations::SENTINEL_FAILOVER, operations::OUTSIDE_SENTINEL_FAILOVER];
+pub(super) const FAILOVER: [Definition; 2] = [
+    operations::SENTINEL_FAILOVER,
+    operations::OUTSIDE_SENTINEL_FAILOVER,
+];
 
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
     objections.extend(check_sentinels(switchover));
     objections.extend(check_no_fence_left(switchover));
-    let (address, priority) = (eligibility::listed_candidate(switchover), switchover.candidate.priority);
-    let (Some(address), Some(priority), Some(sentinel)) = (address, priority, sentinel_of_master(switchover)) else {
+    let (address, priority) = (
+        eligibility::listed_candidate(switchover),
+        switchover.candidate.priority,
+    );
+    let (Some(address), Some(priority), Some(sentinel)) =
+        (address, priority, sentinel_of_master(switchover))
+    else {
         if objections.is_empty() {
-            let measured = format!("replica-priority of {} is unknown", switchover.request.candidate.pod.name);
-            objections.push(Rule::Manager.unknown(measured).limit("sentinels choose the new master by priority"));
+            let measured = format!(
+                "replica-priority of {} is unknown",
+                switchover.request.candidate.pod.name
+            );
+            objections.push(
+                Rule::Manager
+                    .unknown(measured)
+                    .limit("sentinels choose the new master by priority"),
+            );
         }
         return Promotion::refused(objections);
     };
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
         let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
-        objections.push(Rule::MinReplicas.unknown(measured).limit("it is used to stop writes"));
+        objections.push(
+            Rule::MinReplicas
+                .unknown(measured)
+                .limit("it is used to stop writes"),
+        );
         return Promotion::refused(objections);
     };
     let min_replicas = min_replicas.to_string();
     Promotion::unless_refused(objections, || Promotion {
         summary: format!(
-            "no data loss; writes fail with NOREPLICAS for some seconds, until the replicas have caught up and the sentinels have promoted {}",
+            "no data loss; writes fail with NOREPLICAS for some seconds, until the replicas have \
+             caught up and the sentinels have promoted {}",
             to.pod.name
         ),
         notes: vec![
@@ -70,7 +92,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             .into_iter()
             .chain([raise_priority(from, to, priority)])
             .collect(),
-        fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(switchover, &min_replicas) }],
+        fence: vec![Step {
+            requires: vec![is_not_being_replaced(from)],
+            ..fence(switchover, &min_replicas)
+        }],
         promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
         after: vec![
@@ -84,7 +109,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 fn sentinels<'c>(
     switchover: &'c Switchover<'_>,
 ) -> impl Iterator<Item = (&'c ProbedPod<'c>, &'c Result<Vec<MonitoredMaster>, String>)> {
-    switchover.probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel_views()?)))
+    switchover
+        .probed_pods
+        .iter()
+        .filter_map(|probed| Some((probed, probed.sentinel_views()?)))
 }
 
 /// Returns a sentinel that monitors the master, preferably the one in the master's pod.
@@ -103,8 +131,13 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
 
 /// The fence of an abandoned run would be restored as if it were the setting of the member.
 fn check_no_fence_left(switchover: &Switchover<'_>) -> Option<Objection> {
-    let (member, _) = switchover.members().find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
-    let measured = format!("{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})", member.pod.name);
+    let (member, _) = switchover
+        .members()
+        .find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
+    let measured = format!(
+        "{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})",
+        member.pod.name
+    );
     Some(
         Rule::Manager
             .permanent(measured)
@@ -119,7 +152,11 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
     let from = switchover.probed_pod(switchover.from);
     for (probed, state) in sentinels(switchover) {
         let name = probed.sentinel_name();
-        let unknown = |measured: String| Rule::Manager.unknown(measured).limit("all sentinels must agree");
+        let unknown = |measured: String| {
+            Rule::Manager
+                .unknown(measured)
+                .limit("all sentinels must agree")
+        };
         let all = match state {
             Ok(all) => all,
             Err(why) => {
@@ -129,37 +166,57 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
         };
         if all.is_empty() || all.len() > 1 && probed.details.sentinel.is_some() {
             let measured = format!("{name} monitors {} masters", all.len());
-            objections.push(Rule::Manager.permanent(measured).limit("every sentinel must monitor exactly one master"));
+            objections.push(
+                Rule::Manager
+                    .permanent(measured)
+                    .limit("every sentinel must monitor exactly one master"),
+            );
             continue;
         }
         for monitored in all {
             if monitored.failover_in_progress {
-                let measured = format!("{name} is already running a failover of {}", monitored.name);
-                objections.push(Rule::Manager.transient(measured).limit("only one failover can run at a time"));
+                let measured =
+                    format!("{name} is already running a failover of {}", monitored.name);
+                objections.push(
+                    Rule::Manager
+                        .transient(measured)
+                        .limit("only one failover can run at a time"),
+                );
             }
             if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
                 let measured = format!("{name} reports {} as the master", monitored.master.host);
-                objections
-                    .push(Rule::Manager.transient(measured).limit("all sentinels must report the current master"));
+                objections.push(
+                    Rule::Manager
+                        .transient(measured)
+                        .limit("all sentinels must report the current master"),
+                );
             }
             match &monitored.failover_blocked {
                 Known::Value(None) => {}
                 // The plan resets it first.
                 Known::Value(Some(_)) if monitored.stale_entries(switchover.probed_pods) > 0 => {}
                 Known::Value(Some(why)) => {
-                    objections
-                        .push(Rule::QuorumKept.transient(why.clone()).limit("a majority of sentinels must agree"));
+                    objections.push(
+                        Rule::QuorumKept
+                            .transient(why.clone())
+                            .limit("a majority of sentinels must agree"),
+                    );
                 }
                 Known::Unknown(why) => {
-                    objections
-                        .push(unknown(format!("it is unknown whether the sentinels can agree on a failover ({why})")));
+                    objections.push(unknown(format!(
+                        "it is unknown whether the sentinels can agree on a failover ({why})"
+                    )));
                 }
             }
         }
     }
     objections.dedup();
     let siblings = switchover.siblings.iter().copied();
-    objections.extend(check_priorities(&switchover.request.candidate.pod.name, switchover.candidate, siblings));
+    objections.extend(check_priorities(
+        &switchover.request.candidate.pod.name,
+        switchover.candidate,
+        siblings,
+    ));
     objections
 }
 
@@ -174,15 +231,28 @@ pub(super) fn check_priorities<'s>(
         let hint = "run `CONFIG SET replica-priority 100` on it";
         let measured = format!("replica-priority of {name} is 0");
         objections.push(
-            Rule::Manager.permanent(measured).limit("sentinels never promote a replica with priority 0").hint(hint),
+            Rule::Manager
+                .permanent(measured)
+                .limit("sentinels never promote a replica with priority 0")
+                .hint(hint),
         );
     }
     let first = HIGHEST_PRIORITY.parse().unwrap_or_default();
-    let preferred_siblings =
-        siblings.filter(|(_, server)| server.priority.is_some_and(|one| (1..=first).contains(&one)));
+    let preferred_siblings = siblings.filter(|(_, server)| {
+        server
+            .priority
+            .is_some_and(|one| (1..=first).contains(&one))
+    });
     for (member, _) in preferred_siblings {
-        let measured = format!("replica-priority of {} is {HIGHEST_PRIORITY}", member.pod.name);
-        objections.push(Rule::Manager.permanent(measured).limit(format!("sentinels must prefer {name}")));
+        let measured = format!(
+            "replica-priority of {} is {HIGHEST_PRIORITY}",
+            member.pod.name
+        );
+        objections.push(
+            Rule::Manager
+                .permanent(measured)
+                .limit(format!("sentinels must prefer {name}")),
+        );
     }
     objections
 }
@@ -190,16 +260,28 @@ pub(super) fn check_priorities<'s>(
 /// Makes sentinels prefer the candidate.
 fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step {
     let name = &to.pod.name;
-    let set = |description: String, value: &str| to.command(description, operations::SET_PRIORITY.with(&[value]));
-    let revert = set(format!("restore replica-priority {priority} on {name}"), &priority.to_string());
+    let set = |description: String, value: &str| {
+        to.command(description, operations::SET_PRIORITY.with(&[value]))
+    };
+    let revert = set(
+        format!("restore replica-priority {priority} on {name}"),
+        &priority.to_string(),
+    );
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: set(format!("make sentinels prefer {name} (replica-priority {HIGHEST_PRIORITY})"), HIGHEST_PRIORITY),
+        effect: set(
+            format!("make sentinels prefer {name} (replica-priority {HIGHEST_PRIORITY})"),
+            HIGHEST_PRIORITY,
+        ),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![sentinels_prefer(to, HIGHEST_PRIORITY)],
         // A candidate that hung may still execute the request of a sentinel.
-        undo: Undo::by(revert, AppliedWhen::Idempotent, vec![replicates_from(to, from)]),
+        undo: Undo::by(
+            revert,
+            AppliedWhen::Idempotent,
+            vec![replicates_from(to, from)],
+        ),
         timeout: STEP_TIMEOUT,
     }
 }
@@ -213,8 +295,10 @@ fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
         format!("restore min-replicas-to-write {min_replicas} on {name}"),
         operations::UNFENCE.with(&[min_replicas]),
     );
-    let effect =
-        from.command(description, operations::FENCE.with(&[&FENCE_REPLICAS.to_string(), &replicas.to_string()]));
+    let effect = from.command(
+        description,
+        operations::FENCE.with(&[&FENCE_REPLICAS.to_string(), &replicas.to_string()]),
+    );
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -224,22 +308,43 @@ fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
     )
 }
 
-/// Makes a sentinel promote the candidate. All replicas must have caught up, because it may choose another one.
+/// Makes a sentinel promote the candidate. All replicas must have caught up, because it may choose
+/// another one.
 fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let Process { pod, container, operation } = sentinel.process.clone();
-    let description = format!("make {} promote {} (SENTINEL FAILOVER)", sentinel.name, to.pod.name);
+    let Process {
+        pod,
+        container,
+        operation,
+    } = sentinel.process.clone();
+    let description = format!(
+        "make {} promote {} (SENTINEL FAILOVER)",
+        sentinel.name, to.pod.name
+    );
     let no_failover = sentinel_reports_master(from, sentinel.pod);
-    // Writes resume only when the sentinel has aborted its failover: a later promotion would discard them.
+    // Writes resume only when the sentinel has aborted its failover: a later promotion would
+    // discard them.
     let reversal = Reversal {
-        effect: from.poll(format!("keep {} as the master", from.pod.name), operations::CANCEL_SWITCHOVER.with(&[])),
+        effect: from.poll(
+            format!("keep {} as the master", from.pod.name),
+            operations::CANCEL_SWITCHOVER.with(&[]),
+        ),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from), no_failover.clone()],
     };
-    let undo =
-        Undo::PointOfNoReturn { by: Box::new(reversal), why: format!("promote {} to switch back", from.pod.name) };
-    let (effect, promoted) =
-        (Effect::Command { pod, container, description, operation }, is_promoted(to, &from.pod.name));
+    let undo = Undo::PointOfNoReturn {
+        by: Box::new(reversal),
+        why: format!("promote {} to switch back", from.pod.name),
+    };
+    let (effect, promoted) = (
+        Effect::Command {
+            pod,
+            container,
+            description,
+            operation,
+        },
+        is_promoted(to, &from.pod.name),
+    );
     Step {
         requires: vec![
             is_fenced(from),
@@ -261,12 +366,28 @@ fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
         from.pod.name, to.pod.name, arguments[0]
     );
     let effect = from.command(description, operations::DEMOTE_AND_UNFENCE.with(&arguments));
-    let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
-    let requires = vec![is_fenced(from), is_promoted(to, &from.pod.name), has_data(to, switchover.candidate)];
-    Step { requires, ..step(effect, AppliedWhen::Idempotent, vec![is_master(to)], undo, STEP_TIMEOUT) }
+    let undo = Undo::NotNeeded {
+        why: "replicas always replicate from the current master".to_owned(),
+    };
+    let requires = vec![
+        is_fenced(from),
+        is_promoted(to, &from.pod.name),
+        has_data(to, switchover.candidate),
+    ];
+    Step {
+        requires,
+        ..step(
+            effect,
+            AppliedWhen::Idempotent,
+            vec![is_master(to)],
+            undo,
+            STEP_TIMEOUT,
+        )
+    }
 }
 
-/// Restores the priority of the new master. All sentinels must report it, and all others must replicate from it.
+/// Restores the priority of the new master. All sentinels must report it, and all others must
+/// replicate from it.
 fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
     let to = &switchover.request.candidate;
     let description = format!("restore replica-priority {priority} on {}", to.pod.name);
@@ -274,12 +395,17 @@ fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.command(description, operations::SET_PRIORITY.with(&[&priority.to_string()])),
+        effect: to.command(
+            description,
+            operations::SET_PRIORITY.with(&[&priority.to_string()]),
+        ),
         applied_when: AppliedWhen::Idempotent,
         ensures: std::iter::once(sentinels_report_master(to))
             .chain(others.map(|member| replicates_from(member, to)))
             .collect(),
-        undo: Undo::NotNeeded { why: "it restores the original value".to_owned() },
+        undo: Undo::NotNeeded {
+            why: "it restores the original value".to_owned(),
+        },
         timeout: STEP_TIMEOUT,
     }
 }

@@ -1,4 +1,5 @@
-//! Copies volumes: installs the two movers, runs one pass after another, and decides when the rest is small enough.
+//! Copies volumes: installs the two movers, runs one pass after another, and decides when the rest
+//! is small enough.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -51,7 +52,12 @@ struct Session<'a> {
 
 impl Session<'_> {
     /// Copies while the member is running.
-    const LIVE: Self = Self { work: "send", pass: PassKind::Live, verify: Extent::Unverified, description: "" };
+    const LIVE: Self = Self {
+        work: "send",
+        pass: PassKind::Live,
+        verify: Extent::Unverified,
+        description: "",
+    };
 }
 
 /// The copy of the volumes of one member.
@@ -76,12 +82,31 @@ impl VolumeCopy<'_> {
             let started = Instant::now();
             let pass = durations.len() + 1;
             for relocated in &self.migration.relocation.claims {
-                // From the second pass on, the work is that of the final pass, so that its duration is known.
-                let verify = if pass > 1 { self.extent() } else { Extent::Unverified };
+                // From the second pass on, the work is that of the final pass, so that its duration
+                // is known.
+                let verify = if pass > 1 {
+                    self.extent()
+                } else {
+                    Extent::Unverified
+                };
                 let description = &format!("pass {pass}");
-                let sent = self.run_session(relocated, Session { verify, description, ..Session::LIVE }).await;
+                let sent = self
+                    .run_session(
+                        relocated,
+                        Session {
+                            verify,
+                            description,
+                            ..Session::LIVE
+                        },
+                    )
+                    .await;
                 self.keep_copy_if_unreadable(relocated, sent).await?;
-                let session = Session { work: "verify", description: "verifying", verify, ..Session::LIVE };
+                let session = Session {
+                    work: "verify",
+                    description: "verifying",
+                    verify,
+                    ..Session::LIVE
+                };
                 match self.run_session(relocated, session).await {
                     // The next pass copies the differences.
                     Ok(_) | Err(SessionError::Mover(FaultKind::Mismatch, _)) => {}
@@ -89,22 +114,27 @@ impl VolumeCopy<'_> {
                 }
             }
             durations.push(started.elapsed());
-            let Some(last) = durations.last().filter(|_| pass > 1) else { continue };
+            let Some(last) = durations.last().filter(|_| pass > 1) else {
+                continue;
+            };
             let predicted = *last * 2 + FIXED_DOWNTIME;
             if predicted <= max_downtime {
                 return Ok(());
             }
-            // Files that were written shortly before the first pass are read again for a while, even if nothing changes.
+            // Files that were written shortly before the first pass are read again for a while,
+            // even if nothing changes.
             let before_last_two: Duration = durations.iter().rev().skip(2).sum();
-            let is_settled = before_last_two.as_secs() >= WRITE_SECONDS.into() || max_downtime <= FIXED_DOWNTIME;
+            let is_settled =
+                before_last_two.as_secs() >= WRITE_SECONDS.into() || max_downtime <= FIXED_DOWNTIME;
             if let [.., first, second, third] = durations.as_slice()
                 && is_settled
                 && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
                 && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
             {
                 return Err(SendError::Refused(format!(
-                    "the volume changes as fast as it is copied: a pass takes {} s, so {} would be down for \
-                     about {} s, more than {} s (--max-downtime); it is still running and was not interrupted",
+                    "the volume changes as fast as it is copied: a pass takes {} s, so {} would be \
+                     down for about {} s, more than {} s (--max-downtime); it is still running and \
+                     was not interrupted",
                     third.as_secs(),
                     self.migration.relocation.member,
                     predicted.as_secs(),
@@ -121,18 +151,34 @@ impl VolumeCopy<'_> {
     pub(in crate::execute) async fn copy_final(&self) -> Result<FinalCopy, SendError> {
         let started = Stopwatch::start();
         self.install_movers().await?;
-        let session =
-            Session { pass: PassKind::Final, verify: self.extent(), description: "final pass", ..Session::LIVE };
+        let session = Session {
+            pass: PassKind::Final,
+            verify: self.extent(),
+            description: "final pass",
+            ..Session::LIVE
+        };
         let mut fingerprints = Vec::new();
         for relocated in &self.migration.relocation.claims {
             let sent = self.run_session(relocated, session).await;
-            fingerprints.push((relocated, self.keep_copy_if_unreadable(relocated, sent).await?.fingerprint));
+            fingerprints.push((
+                relocated,
+                self.keep_copy_if_unreadable(relocated, sent)
+                    .await?
+                    .fingerprint,
+            ));
         }
         // Each pass has watched only its own volume.
         fingerprints.pop();
         for (relocated, fingerprint) in fingerprints {
-            if self.fingerprint(relocated).await?.is_none_or(|now| Some(now) != fingerprint) {
-                let why = format!("pvc/{} has changed since its final pass", relocated.claim.name);
+            if self
+                .fingerprint(relocated)
+                .await?
+                .is_none_or(|now| Some(now) != fingerprint)
+            {
+                let why = format!(
+                    "pvc/{} has changed since its final pass",
+                    relocated.claim.name
+                );
                 return Err(SessionError::Mover(FaultKind::Changing, why).into());
             }
         }
@@ -140,7 +186,11 @@ impl VolumeCopy<'_> {
     }
 
     fn extent(&self) -> Extent {
-        if self.migration.relocation.verify_all { Extent::Full } else { Extent::Unverified }
+        if self.migration.relocation.verify_all {
+            Extent::Full
+        } else {
+            Extent::Unverified
+        }
     }
 
     /// If the disk of an old volume fails, the copy may be the better one of the two.
@@ -149,10 +199,16 @@ impl VolumeCopy<'_> {
         relocated: &RelocatedClaim,
         sent: Result<Outcome, SessionError>,
     ) -> Result<Outcome, SendError> {
-        let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else { return Ok(sent?) };
-        let (relocation, copies) = (self.migration.relocation, self.migration.retain_copies().await?);
+        let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else {
+            return Ok(sent?);
+        };
+        let (relocation, copies) = (
+            self.migration.relocation,
+            self.migration.retain_copies().await?,
+        );
         Err(SendError::Refused(format!(
-            "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} on {}",
+            "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} \
+             on {}",
             relocated.volume.name,
             relocation.source.node.name,
             list(&copies),
@@ -161,27 +217,45 @@ impl VolumeCopy<'_> {
     }
 
     /// Lists an old volume, and returns its fingerprint.
-    async fn fingerprint(&self, relocated: &RelocatedClaim) -> Result<Option<String>, SessionError> {
+    async fn fingerprint(
+        &self,
+        relocated: &RelocatedClaim,
+    ) -> Result<Option<String>, SessionError> {
         let [reader, _] = &self.programs;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
-        let request = ManifestRequest { version: VERSION.to_owned(), root };
+        let request = ManifestRequest {
+            version: VERSION.to_owned(),
+            root,
+        };
         let mut found = None;
         let on_event = |event: &Event| {
             if let Event::Manifest { fingerprint, .. } = event {
                 found = Some(fingerprint.clone());
             }
         };
-        self.run(Side::Reader, reader, "manifest", &request, on_event).await?;
+        self.run(Side::Reader, reader, "manifest", &request, on_event)
+            .await?;
         Ok(found)
     }
 
     async fn install_movers(&self) -> Result<(), SendError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
-            let (pod, file) = (PodName(side.pod(self.migration.relocation)), mover_path(program));
+            let (pod, file) = (
+                PodName(side.pod(self.migration.relocation)),
+                mover_path(program),
+            );
             let namespace = &self.migration.workload.namespace;
             let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
-            if let Answer::Ended { exit_code: 0, .. } =
-                self.migration.cluster.exec(namespace, &pod, &self.shell(&stop_and_test), INSTALL_TIMEOUT).await
+            if let Answer::Ended { exit_code: 0, .. } = self
+                .migration
+                .cluster
+                .exec(
+                    namespace,
+                    &pod,
+                    &self.shell(&stop_and_test),
+                    INSTALL_TIMEOUT,
+                )
+                .await
             {
                 continue;
             }
@@ -189,25 +263,38 @@ impl VolumeCopy<'_> {
             // A lost connection looks like the end of the input.
             let size = program.len();
             let install_script = format!(
-                "new={file}.$$; head -c {size} >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 $new && mv $new {file}"
+                "new={file}.$$; head -c {size} >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 \
+                 $new && mv $new {file}"
             );
             let install = self.shell(&install_script);
             match self
                 .migration
                 .cluster
-                .exec_with_input(&Command::probe(namespace, &pod, &install), program, INSTALL_TIMEOUT)
+                .exec_with_input(
+                    &Command::probe(namespace, &pod, &install),
+                    program,
+                    INSTALL_TIMEOUT,
+                )
                 .await
             {
                 Answer::Ended { exit_code: 0, .. } => {}
-                Answer::Ended { exit_code, stderr, .. } => {
-                    let why = stderr.lines().next().unwrap_or("no error output").to_owned();
+                Answer::Ended {
+                    exit_code, stderr, ..
+                } => {
+                    let why = stderr
+                        .lines()
+                        .next()
+                        .unwrap_or("no error output")
+                        .to_owned();
                     return Err(SendError::Refused(format!(
-                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `head`, `wc`, `chmod` \
-                         and `mv`; pass another one with --helper-image"
+                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs \
+                         `sh`, `head`, `wc`, `chmod` and `mv`; pass another one with --helper-image"
                     )));
                 }
                 Answer::Failed(why) => {
-                    return Err(SendError::OutcomeUnknown(format!("cannot install the mover in {pod}: {why}")));
+                    return Err(SendError::OutcomeUnknown(format!(
+                        "cannot install the mover in {pod}: {why}"
+                    )));
                 }
             }
         }
@@ -219,15 +306,32 @@ impl VolumeCopy<'_> {
     }
 
     fn command(&self, argv: Vec<String>) -> Probe {
-        Probe { id: "mover", container: self.migration.relocation.container.clone(), argv }
+        Probe {
+            id: "mover",
+            container: self.migration.relocation.container.clone(),
+            argv,
+        }
     }
 
-    /// Runs one job. If the movers cannot connect, the error names the `NetworkPolicies` that may block them.
-    async fn run_session(&self, relocated: &RelocatedClaim, session: Session<'_>) -> Result<Outcome, SessionError> {
-        (self.on_progress)(format!("{}: listing the files of {}", session.description, relocated.claim.name), None);
+    /// Runs one job. If the movers cannot connect, the error names the `NetworkPolicies` that may
+    /// block them.
+    async fn run_session(
+        &self,
+        relocated: &RelocatedClaim,
+        session: Session<'_>,
+    ) -> Result<Outcome, SessionError> {
+        (self.on_progress)(
+            format!(
+                "{}: listing the files of {}",
+                session.description, relocated.claim.name
+            ),
+            None,
+        );
         match self.run_mover_pair(relocated, session).await {
             Err(SessionError::Mover(FaultKind::Connection, why)) => {
-                let Migration { cluster, workload, .. } = self.migration;
+                let Migration {
+                    cluster, workload, ..
+                } = self.migration;
                 let hint = network_policies::hint_for_copy_pods(cluster, &workload.namespace).await;
                 Err(SessionError::Mover(FaultKind::Connection, why + &hint))
             }
@@ -238,13 +342,19 @@ impl VolumeCopy<'_> {
     async fn run_mover_pair(
         &self,
         relocated: &RelocatedClaim,
-        Session { work, pass, verify, description }: Session<'_>,
+        Session {
+            work,
+            pass,
+            verify,
+            description,
+        }: Session<'_>,
     ) -> Result<Outcome, SessionError> {
         let [reader, writer] = &self.programs;
         let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
         let (sender_keys, receiver_keys) = (keys()?, keys()?);
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
-        let (sender, address) = tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
+        let (sender, address) =
+            tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
         let receive = ReceiveRequest {
             version: VERSION.to_owned(),
             root: root.clone(),
@@ -263,8 +373,9 @@ impl VolumeCopy<'_> {
             }
         });
         let sending = async {
-            let port =
-                port.await.map_err(|_| SessionError::Lost("the mover on the target node did not start".to_owned()))?;
+            let port = port.await.map_err(|_| {
+                SessionError::Lost("the mover on the target node did not start".to_owned())
+            })?;
             let send = SendRequest {
                 version: VERSION.to_owned(),
                 root,
@@ -280,8 +391,17 @@ impl VolumeCopy<'_> {
             };
             let mut outcome = None;
             self.run(Side::Reader, reader, work, &send, |event| match event {
-                Event::Progress { bytes, bytes_total, bytes_per_second, .. } => {
-                    self.report(description, &relocated.claim.name, [*bytes, *bytes_total, *bytes_per_second]);
+                Event::Progress {
+                    bytes,
+                    bytes_total,
+                    bytes_per_second,
+                    ..
+                } => {
+                    self.report(
+                        description,
+                        &relocated.claim.name,
+                        [*bytes, *bytes_total, *bytes_per_second],
+                    );
                 }
                 Event::Done(done) => outcome = Some(done.clone()),
                 Event::Listening { .. }
@@ -292,7 +412,9 @@ impl VolumeCopy<'_> {
                 | Event::Failed { .. } => {}
             })
             .await?;
-            outcome.ok_or_else(|| SessionError::Lost("the mover on the source node ended without a result".to_owned()))
+            outcome.ok_or_else(|| {
+                SessionError::Lost("the mover on the source node ended without a result".to_owned())
+            })
         };
         tokio::pin!(receiving, sending);
         tokio::select! {
@@ -311,14 +433,33 @@ impl VolumeCopy<'_> {
 
     /// Reports how many bytes of a PVC are copied, of how many, and how many in a second.
     fn report(&self, description: &str, claim: &str, [done, total, rate]: [u64; 3]) {
-        let text = format!("{description}: {} of {} of {claim}, {}/s", bytes(done), bytes(total), bytes(rate));
-        (self.on_progress)(text, Some(Measure { remaining: total.saturating_sub(done), total: Some(total) }));
+        let text = format!(
+            "{description}: {} of {} of {claim}, {}/s",
+            bytes(done),
+            bytes(total),
+            bytes(rate)
+        );
+        (self.on_progress)(
+            text,
+            Some(Measure {
+                remaining: total.saturating_sub(done),
+                total: Some(total),
+            }),
+        );
     }
 
     async fn address_of(&self, side: Side) -> Result<IpAddr, SessionError> {
         let name = side.pod(self.migration.relocation);
-        let pod = self.migration.pods().get(&name).await.map_err(SessionError::Cluster)?;
-        let ip = pod.status.as_ref().and_then(|status| status.pod_ip.as_ref()?.parse().ok());
+        let pod = self
+            .migration
+            .pods()
+            .get(&name)
+            .await
+            .map_err(SessionError::Cluster)?;
+        let ip = pod
+            .status
+            .as_ref()
+            .and_then(|status| status.pod_ip.as_ref()?.parse().ok());
         ip.ok_or_else(|| SessionError::Lost(format!("{name} has no IP address")))
     }
 
@@ -332,39 +473,52 @@ impl VolumeCopy<'_> {
         mut on_line: impl FnMut(&Event),
     ) -> Result<(), SessionError> {
         let pod = PodName(side.pod(self.migration.relocation));
-        let request = serde_json::to_string(request).map_err(|error| SessionError::Lost(error.to_string()))? + "\n";
+        let request = serde_json::to_string(request)
+            .map_err(|error| SessionError::Lost(error.to_string()))?
+            + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
         let command = Command::probe(&self.migration.workload.namespace, &pod, &probe);
         let (mut failed, mut unparsed) = (None, None);
         let ended = self
             .migration
             .cluster
-            .exec_streaming(&command, request.as_bytes(), |line| match serde_json::from_str(line) {
-                Ok(Event::Failed { kind, message }) => failed = Some(SessionError::Mover(kind, message)),
-                Ok(event) => on_line(&event),
-                Err(_) => unparsed = Some(line.to_owned()),
-            })
+            .exec_streaming(
+                &command,
+                request.as_bytes(),
+                |line| match serde_json::from_str(line) {
+                    Ok(Event::Failed { kind, message }) => {
+                        failed = Some(SessionError::Mover(kind, message))
+                    }
+                    Ok(event) => on_line(&event),
+                    Err(_) => unparsed = Some(line.to_owned()),
+                },
+            )
             .await;
         match (ended, failed, unparsed) {
             (_, Some(failed), _) => Err(failed),
             (Ok(0), None, None) => Ok(()),
-            (Ok(_), None, Some(line)) => {
-                Err(SessionError::Lost(format!("unexpected output of the mover in {pod}: \"{line}\"")))
-            }
-            (Ok(code), None, None) => Err(SessionError::Lost(format!("the mover in {pod} exited with code {code}"))),
+            (Ok(_), None, Some(line)) => Err(SessionError::Lost(format!(
+                "unexpected output of the mover in {pod}: \"{line}\""
+            ))),
+            (Ok(code), None, None) => Err(SessionError::Lost(format!(
+                "the mover in {pod} exited with code {code}"
+            ))),
             (Err(why), None, _) => Err(SessionError::Lost(format!("the mover in {pod}: {why}"))),
         }
     }
 }
 
-/// Kills the movers that were started from a directory: that of a client that has died still writes, and keeps the volume locked.
+/// Kills the movers that were started from a directory: that of a client that has died still
+/// writes, and keeps the volume locked.
 pub(super) fn stop_movers_script(directory: &str) -> String {
     format!(
-        "for p in /proc/[0-9]*; do for m in {directory}/mover-*; do if [ $p/exe -ef $m ]; then kill -KILL ${{p#/proc/}}; fi; done; done"
+        "for p in /proc/[0-9]*; do for m in {directory}/mover-*; do if [ $p/exe -ef $m ]; then \
+         kill -KILL ${{p#/proc/}}; fi; done; done"
     )
 }
 
-/// The path of the mover in a pod. It contains the version, so a newer mover never runs an older file.
+/// The path of the mover in a pod. It contains the version, so a newer mover never runs an older
+/// file.
 fn mover_path(program: &[u8]) -> String {
     format!("{WORK_DIR}/mover-{VERSION}-{}", program.len())
 }
@@ -384,12 +538,13 @@ impl From<SessionError> for SendError {
         match failed {
             SessionError::Cluster(error) => error.into(),
             SessionError::Lost(why) => Self::OutcomeUnknown(why),
-            SessionError::Mover(FaultKind::Changing, why) => {
-                Self::Refused(format!("something still writes to the volume after its pod has ended: {why}"))
-            }
-            SessionError::Mover(FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io, why) => {
-                Self::OutcomeUnknown(why)
-            }
+            SessionError::Mover(FaultKind::Changing, why) => Self::Refused(format!(
+                "something still writes to the volume after its pod has ended: {why}"
+            )),
+            SessionError::Mover(
+                FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io,
+                why,
+            ) => Self::OutcomeUnknown(why),
             SessionError::Mover(
                 FaultKind::Request
                 | FaultKind::Version
@@ -410,10 +565,15 @@ mod tests {
     fn a_mover_that_still_runs_is_killed() {
         let directory = tempfile::tempdir().unwrap();
         let script = format!(
-            "set -e; cp $(command -v sleep) mover-1; ./mover-1 5 & until [ /proc/$!/exe -ef mover-1 ]; do kill -0 $!; done; {}; wait $!",
+            "set -e; cp $(command -v sleep) mover-1; ./mover-1 5 & until [ /proc/$!/exe -ef \
+             mover-1 ]; do kill -0 $!; done; {}; wait $!",
             super::stop_movers_script(".")
         );
-        let output = std::process::Command::new("sh").args(["-c", &script]).current_dir(&directory).output().unwrap();
+        let output = std::process::Command::new("sh")
+            .args(["-c", &script])
+            .current_dir(&directory)
+            .output()
+            .unwrap();
         assert_eq!(output.status.code(), Some(128 + 9), "{output:?}");
     }
 }

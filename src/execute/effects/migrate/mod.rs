@@ -1,4 +1,5 @@
-//! The stages of a migration with copied volumes. Each stage first detects its progress, so it can be repeated after a crash.
+//! The stages of a migration with copied volumes. Each stage first detects its progress, so it can
+//! be repeated after a crash.
 
 mod copy;
 mod nodes;
@@ -22,7 +23,9 @@ use pods::Side;
 pub(in crate::execute) use retained::delete_volume;
 use swap::Direction;
 pub(in crate::execute) use swap::FinalCopy;
-pub(super) use volumes::{BIND_COMPLETED, BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
+pub(super) use volumes::{
+    BIND_COMPLETED, BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim,
+};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
@@ -41,7 +44,11 @@ pub(in crate::execute) struct Migration<'a> {
 
 impl Migration<'_> {
     /// Refuses an object that has the name of a temporary object, but was not created by this run.
-    fn require_owned(&self, object: &Stored<impl Metadata<Ty = ObjectMeta>>, name: &str) -> Result<(), ClusterError> {
+    fn require_owned(
+        &self,
+        object: &Stored<impl Metadata<Ty = ObjectMeta>>,
+        name: &str,
+    ) -> Result<(), ClusterError> {
         if self.owns(object) {
             return Ok(());
         }
@@ -78,14 +85,19 @@ impl Migration<'_> {
         self.cluster.cluster_scoped()
     }
 
-    /// Does the next part of a stage. For the stages that copy data, it only makes sure that the copy pods run.
+    /// Does the next part of a stage. For the stages that copy data, it only makes sure that the
+    /// copy pods run.
     ///
     /// # Errors
     /// If this fails, or another user or controller changed the objects.
-    pub(in crate::execute) async fn advance(&self, stage: Stage) -> Result<StageProgress, ClusterError> {
+    pub(in crate::execute) async fn advance(
+        &self,
+        stage: Stage,
+    ) -> Result<StageProgress, ClusterError> {
         let relocation = self.relocation;
         if self.is_undo() {
-            // Before every stage: another user may have deleted a PVC while the undo was interrupted.
+            // Before every stage: another user may have deleted a PVC while the undo was
+            // interrupted.
             complete!(self.rebind_claims(Direction::ToOld));
         }
         match stage {
@@ -109,12 +121,14 @@ impl Migration<'_> {
                 {
                     return Ok(StageProgress::Waiting(why));
                 }
-                self.set_relocation_taint(&relocation.source, true, RequestMode::Apply).await?;
+                self.set_relocation_taint(&relocation.source, true, RequestMode::Apply)
+                    .await?;
             }
             Stage::UnblockNode => {
                 self.open_gate().await?;
                 for node in [&relocation.source, &relocation.target] {
-                    self.set_relocation_taint(node, false, RequestMode::Apply).await?;
+                    self.set_relocation_taint(node, false, RequestMode::Apply)
+                        .await?;
                 }
             }
             Stage::Reserve => complete!(self.reserve()),
@@ -146,24 +160,41 @@ impl Migration<'_> {
     /// What the old volumes have once the member is in sync on the new ones.
     fn old_data(&self) -> RetainedData {
         match (self.plan.accepts(Rule::Diverged), self.relocation) {
-            (false, Relocation { was_fenced: true, .. }) => RetainedData::Replaced,
-            (false, Relocation { may_have_diverged: false, .. }) => RetainedData::Superseded,
+            (
+                false,
+                Relocation {
+                    was_fenced: true, ..
+                },
+            ) => RetainedData::Replaced,
+            (
+                false,
+                Relocation {
+                    may_have_diverged: false,
+                    ..
+                },
+            ) => RetainedData::Superseded,
             (_, _) => RetainedData::Unique,
         }
     }
 
-    /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former primary, so it stays until that has new volumes.
+    /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former
+    /// primary, so it stays until that has new volumes.
     async fn inherited_gate(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
         if !self.relocation.empty {
             return Ok(None);
         }
         let gate = self.pods().find(&Side::Gate.pod(self.relocation)).await?;
-        Ok(gate.filter(|pod| pod.label(HELPER_LABEL).is_some() && !self.owns(pod) && pod.is_running()))
+        Ok(gate
+            .filter(|pod| pod.label(HELPER_LABEL).is_some() && !self.owns(pod) && pod.is_running()))
     }
 
     /// Deletes the pod that keeps the member unscheduled.
     async fn open_gate(&self) -> Result<(), ClusterError> {
-        if self.relocation.gated { self.force_delete_copy_pod(Side::Gate).await } else { Ok(()) }
+        if self.relocation.gated {
+            self.force_delete_copy_pod(Side::Gate).await
+        } else {
+            Ok(())
+        }
     }
 
     async fn member_pod(&self) -> Result<Option<Stored<Pod>>, ClusterError> {

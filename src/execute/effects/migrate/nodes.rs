@@ -1,7 +1,8 @@
 //! Keeps the member off its old node, and other pods off its new one.
 //!
-//! The writer pod holds the member's capacity on the target node, but it must end before the member starts. A pod that waits for capacity would
-//! be scheduled in between, so the target node is tainted until the member's pod, the only one with a toleration, is scheduled there.
+//! The writer pod holds the member's capacity on the target node, but it must end before the member
+//! starts. A pod that waits for capacity would be scheduled in between, so the target node is
+//! tainted until the member's pod, the only one with a toleration, is scheduled there.
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
@@ -16,7 +17,8 @@ use crate::plan::RelocationNode;
 /// The annotation of a node that a run has cordoned, with that run.
 const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
 
-/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the return of its member.
+/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the
+/// return of its member.
 const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
 
 /// Part of the scheduler's message about a PVC that is not bound.
@@ -30,12 +32,18 @@ pub(super) fn toleration(key: &str) -> Value {
 impl Migration<'_> {
     /// Reads a node; `None` if it was deleted, or replaced by one with the same name.
     async fn read_node(&self, node: &RelocationNode) -> Result<Option<Stored<Node>>, ClusterError> {
-        self.nodes().find_same(&node.node.name, &node.node.uid).await
+        self.nodes()
+            .find_same(&node.node.name, &node.node.uid)
+            .await
     }
 
     /// Whether a node of this name is `Ready`.
     pub(super) async fn is_node_ready(&self, name: &str) -> Result<bool, ClusterError> {
-        Ok(self.nodes().find(name).await?.is_some_and(|node| node.is_ready()))
+        Ok(self
+            .nodes()
+            .find(name)
+            .await?
+            .is_some_and(|node| node.is_ready()))
     }
 
     /// Adds or removes the taint of this run.
@@ -46,43 +54,67 @@ impl Migration<'_> {
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let value = relocation_taint_value(&self.workload.namespace, self.workload.name.as_str());
-        set_taint(self.cluster, &node.node, (&self.run.relocation_taint(), &value), add, mode).await
+        set_taint(
+            self.cluster,
+            &node.node,
+            (&self.run.relocation_taint(), &value),
+            add,
+            mode,
+        )
+        .await
     }
 
-    /// Changes the cordon of the source node together with the annotations that record who changed it.
-    async fn patch_cordon(&self, node: &Stored<Node>, cordoned: bool, annotations: Value) -> Result<(), ClusterError> {
-        let patch =
-            json!({"metadata": {"annotations": annotations}, "spec": {"unschedulable": cordoned.then_some(true)}});
+    /// Changes the cordon of the source node together with the annotations that record who changed
+    /// it.
+    async fn patch_cordon(
+        &self,
+        node: &Stored<Node>,
+        cordoned: bool,
+        annotations: Value,
+    ) -> Result<(), ClusterError> {
+        let patch = json!({
+            "metadata": {"annotations": annotations},
+            "spec": {"unschedulable": cordoned.then_some(true)},
+        });
         self.nodes().patch_unchanged(node, patch).await.map(drop)
     }
 
     /// Cordons the source node, unless another user has done so.
     pub(super) async fn cordon_source(&self) -> Result<(), ClusterError> {
         let source = &self.relocation.source;
-        let node = self.nodes().get_same(&source.node.name, &source.node.uid).await?;
+        let node = self
+            .nodes()
+            .get_same(&source.node.name, &source.node.uid)
+            .await?;
         if node.is_cordoned() {
             return Ok(());
         }
-        self.patch_cordon(&node, true, json!({CORDONED_BY: self.run})).await
+        self.patch_cordon(&node, true, json!({CORDONED_BY: self.run}))
+            .await
     }
 
     /// Leaves the cordon to the user.
     pub(super) async fn keep_cordon(&self) -> Result<(), ClusterError> {
         match self.read_node(&self.relocation.source).await? {
             Some(node) if node.annotation(CORDONED_BY) == Some(&self.run.0) => {
-                self.patch_cordon(&node, node.is_cordoned(), json!({CORDONED_BY: null})).await
+                self.patch_cordon(&node, node.is_cordoned(), json!({CORDONED_BY: null}))
+                    .await
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Uncordons the source node. If another user has cordoned it, it is uncordoned only until the member is scheduled.
+    /// Uncordons the source node. If another user has cordoned it, it is uncordoned only until the
+    /// member is scheduled.
     pub(super) async fn allow_return(&self) -> Result<StageProgress, ClusterError> {
         let (member, source) = (&self.relocation.member, &self.relocation.source);
-        let Some(node) = self.read_node(source).await? else { return Ok(StageProgress::Done) };
+        let Some(node) = self.read_node(source).await? else {
+            return Ok(StageProgress::Done);
+        };
         let is_by_this_run = |key| node.annotation(key) == Some(&self.run.0);
         if is_by_this_run(CORDONED_BY) {
-            self.patch_cordon(&node, false, json!({CORDONED_BY: null})).await?;
+            self.patch_cordon(&node, false, json!({CORDONED_BY: null}))
+                .await?;
             return Ok(StageProgress::Done);
         }
         if !node.is_cordoned() && !is_by_this_run(UNCORDONED_BY) {
@@ -90,54 +122,85 @@ impl Migration<'_> {
         }
         if !self.needs_scheduling().await? {
             if is_by_this_run(UNCORDONED_BY) {
-                self.patch_cordon(&node, true, json!({UNCORDONED_BY: null})).await?;
+                self.patch_cordon(&node, true, json!({UNCORDONED_BY: null}))
+                    .await?;
             }
             return Ok(StageProgress::Done);
         }
         if node.is_cordoned() {
-            self.patch_cordon(&node, false, json!({UNCORDONED_BY: self.run})).await?;
+            self.patch_cordon(&node, false, json!({UNCORDONED_BY: self.run}))
+                .await?;
         }
-        Ok(StageProgress::Waiting(format!("{member} is not scheduled on {} yet", source.node.name)))
+        Ok(StageProgress::Waiting(format!(
+            "{member} is not scheduled on {} yet",
+            source.node.name
+        )))
     }
 
-    /// Whether a pod of the member still has to be scheduled. A member that was scaled away never is.
+    /// Whether a pod of the member still has to be scheduled. A member that was scaled away never
+    /// is.
     async fn needs_scheduling(&self) -> Result<bool, ClusterError> {
         let pod = self.member_pod().await?;
         let set = statefulset::read(self.cluster, self.workload).await?;
         let end = i64::from(set.first_ordinal()) + i64::from(set.replicas());
-        let ordinal = self.relocation.member.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
-        Ok(ordinal < Some(end) && pod.is_none_or(|pod| pod.is_terminating() || pod.node().is_none()))
+        let ordinal = self
+            .relocation
+            .member
+            .as_str()
+            .rsplit('-')
+            .next()
+            .and_then(|number| number.parse().ok());
+        Ok(ordinal < Some(end)
+            && pod.is_none_or(|pod| pod.is_terminating() || pod.node().is_none()))
     }
 
     /// Lets the member's pod be scheduled on the target node, and then removes the taint there.
     pub(super) async fn admit_member(&self) -> Result<StageProgress, ClusterError> {
         let (member, target) = (&self.relocation.member, &self.relocation.target);
         let Some(pod) = self.member_pod().await? else {
-            return Ok(StageProgress::Waiting(format!("{member} is not created yet")));
+            return Ok(StageProgress::Waiting(format!(
+                "{member} is not created yet"
+            )));
         };
         if pod.node().is_some() {
-            self.set_relocation_taint(target, false, RequestMode::Apply).await?;
+            self.set_relocation_taint(target, false, RequestMode::Apply)
+                .await?;
             return Ok(StageProgress::Done);
         }
-        // The taints of other migrations as well: otherwise two migrations to one node would wait for each other.
-        let node = self.nodes().get_same(&target.node.name, &target.node.uid).await?;
+        // The taints of other migrations as well: otherwise two migrations to one node would wait
+        // for each other.
+        let node = self
+            .nodes()
+            .get_same(&target.node.name, &target.node.uid)
+            .await?;
         let keys = node.taints().iter().map(|taint| taint.key.as_str());
-        let keys: Vec<&str> = keys.filter(|key| key.starts_with(RELOCATION_TAINT)).collect();
-        let was_added = self.add_tolerations(&pod, &keys, RequestMode::Apply).await?;
+        let keys: Vec<&str> = keys
+            .filter(|key| key.starts_with(RELOCATION_TAINT))
+            .collect();
+        let was_added = self
+            .add_tolerations(&pod, &keys, RequestMode::Apply)
+            .await?;
         let failure = pod.scheduling_failure().filter(|_| !was_added);
         if failure.is_some_and(|why| why.contains(UNBOUND_CLAIMS)) {
             self.retry_scheduling().await?;
         }
         let why = failure.map(|why| format!(" ({why})")).unwrap_or_default();
-        Ok(StageProgress::Waiting(format!("{member} is not scheduled on {} yet{why}", target.node.name)))
+        Ok(StageProgress::Waiting(format!(
+            "{member} is not scheduled on {} yet{why}",
+            target.node.name
+        )))
     }
 
-    /// Makes the scheduler look at the PVCs again, which are bound by now. It may have missed that, and then waits for their next change,
-    /// or for five minutes: <https://github.com/kubernetes/kubernetes/issues/93552>. [`Self::rebind_claims`] removes the annotation.
+    /// Makes the scheduler look at the PVCs again, which are bound by now. It may have missed that,
+    /// and then waits for their next change, or for five minutes:
+    /// <https://github.com/kubernetes/kubernetes/issues/93552>. [`Self::rebind_claims`] removes the
+    /// annotation.
     async fn retry_scheduling(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
             if let Some(claim) = self.claims().find(&relocated.claim.name).await? {
-                self.claims().annotate(&claim, json!({RETRY_ANNOTATION: "true"})).await?;
+                self.claims()
+                    .annotate(&claim, json!({RETRY_ANNOTATION: "true"}))
+                    .await?;
             }
         }
         Ok(())
@@ -151,14 +214,25 @@ impl Migration<'_> {
         mode: RequestMode,
     ) -> Result<bool, ClusterError> {
         // As JSON, because the patch replaces the whole list.
-        let current: Vec<Value> = elements(&pod.json()["spec"]["tolerations"]).cloned().collect();
-        let missing: Vec<Value> = keys.iter().map(|key| toleration(key)).filter(|one| !current.contains(one)).collect();
+        let current: Vec<Value> = elements(&pod.json()["spec"]["tolerations"])
+            .cloned()
+            .collect();
+        let missing: Vec<Value> = keys
+            .iter()
+            .map(|key| toleration(key))
+            .filter(|one| !current.contains(one))
+            .collect();
         if missing.is_empty() {
             return Ok(false);
         }
-        // No resource version: the scheduler updates the status at any time, and the API server refuses to remove a toleration.
+        // No resource version: the scheduler updates the status at any time, and the API server
+        // refuses to remove a toleration.
         let tolerations = [current, missing].concat();
         let patch = json!({"metadata": {"uid": pod.uid()}, "spec": {"tolerations": tolerations}});
-        self.pods().with_mode(mode).patch(pod.name(), &patch).await.map(|_| true)
+        self.pods()
+            .with_mode(mode)
+            .patch(pod.name(), &patch)
+            .await
+            .map(|_| true)
     }
 }

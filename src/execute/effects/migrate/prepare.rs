@@ -21,7 +21,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for erasing a volume. The stage continues it afterwards.
 const ERASE_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// A script that runs a command for each entry `$f` of the volume `$1`. `lost+found` belongs to the file system.
+/// A script that runs a command for each entry `$f` of the volume `$1`. `lost+found` belongs to the
+/// file system.
 fn for_each_entry(command: &str) -> String {
     format!(
         r#"cd "$1" && [ -r . ] || exit 1
@@ -31,18 +32,21 @@ for f in * .[!.]* ..?*; do if [ "$f" != lost+found ] && {{ [ -e "$f" ] || [ -L "
 
 /// Whether a `LimitRange` has refused small requests, by the messages of its admission plugin.
 fn is_below_limit_range(error: &str) -> bool {
-    error.contains("minimum") && error.contains("usage per") || error.contains("max limit to request ratio")
+    error.contains("minimum") && error.contains("usage per")
+        || error.contains("max limit to request ratio")
 }
 
 /// Whether the container of a copy pod could not start its command.
 fn lacks_shell(pod: &Stored<Pod>) -> bool {
-    let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
+    let ended = pod
+        .first_container_state()
+        .and_then(|state| state.terminated.as_ref());
     ended.and_then(|end| end.reason.as_deref()) == Some("StartError")
 }
 
 impl Migration<'_> {
-    /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are protected from deletion and have only
-    /// data of this run.
+    /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are
+    /// protected from deletion and have only data of this run.
     pub(super) async fn prepare(&self) -> Result<StageProgress, ClusterError> {
         let (mut awaited, mut terminating) = (None, None);
         let mut old_claims = Vec::new();
@@ -55,10 +59,17 @@ impl Migration<'_> {
         if let Some(name) = terminating
             && !self.is_running(Side::Reader).await?
         {
-            return Err(ClusterError::Conflict(format!("pvc/{name} is terminating: no pod can mount it")));
+            return Err(ClusterError::Conflict(format!(
+                "pvc/{name} is terminating: no pod can mount it"
+            )));
         }
-        // Without a copy, the pod on the target node only reserves capacity for the member, and proves that it can be scheduled there.
-        let sides = if self.relocation.empty { &[Side::Writer][..] } else { &[Side::Writer, Side::Reader] };
+        // Without a copy, the pod on the target node only reserves capacity for the member, and
+        // proves that it can be scheduled there.
+        let sides = if self.relocation.empty {
+            &[Side::Writer][..]
+        } else {
+            &[Side::Writer, Side::Reader]
+        };
         for &side in sides {
             if let Some(why) = self.ensure_copy_pod(side).await? {
                 return Ok(StageProgress::Waiting(awaited.unwrap_or(why)));
@@ -77,8 +88,13 @@ impl Migration<'_> {
     pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
-            let (set, member) = (statefulset::read(self.cluster, self.workload).await?, self.member_pod().await?);
-            let relabelling = self.relabelling(member.as_ref().filter(|_| side == Side::Reader)).await;
+            let (set, member) = (
+                statefulset::read(self.cluster, self.workload).await?,
+                self.member_pod().await?,
+            );
+            let relabelling = self
+                .relabelling(member.as_ref().filter(|_| side == Side::Reader))
+                .await;
             let blueprint = Blueprint {
                 set: set.json(),
                 member: member.as_ref().map(Stored::json),
@@ -90,7 +106,9 @@ impl Migration<'_> {
             match self.pods().create(&manifest).await {
                 Err(error) if is_below_limit_range(&error.to_string()) => {
                     manifest["spec"]["containers"][0]["resources"] =
-                        blueprint.member_resources().map_err(ClusterError::Malformed)?;
+                        blueprint
+                            .member_resources()
+                            .map_err(ClusterError::Malformed)?;
                     self.pods().create(&manifest).await?
                 }
                 created => created?,
@@ -98,7 +116,9 @@ impl Migration<'_> {
             return Ok(Some(format!("{name} is starting")));
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
-        let ended = pod.first_container_state().and_then(|state| state.terminated.as_ref());
+        let ended = pod
+            .first_container_state()
+            .and_then(|state| state.terminated.as_ref());
         let lacks_shell = lacks_shell(&pod);
         match pod.phase() {
             _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
@@ -107,8 +127,11 @@ impl Migration<'_> {
             "Failed" if lacks_shell && side == Side::Writer && self.relocation.empty => Ok(None),
             // A new pod would fail in the same way.
             "Failed" if lacks_shell => Err(ClusterError::Conflict(format!(
-                "{name} does not start: its image has no shell; pass another one with --helper-image ({})",
-                ended.and_then(|end| end.message.as_deref()).unwrap_or_default()
+                "{name} does not start: its image has no shell; pass another one with \
+                 --helper-image ({})",
+                ended
+                    .and_then(|end| end.message.as_deref())
+                    .unwrap_or_default()
             ))),
             "Failed" | "Succeeded" => {
                 self.pods().delete(&name, pod.uid()).await?;
@@ -116,12 +139,15 @@ impl Migration<'_> {
             }
             _ => Ok(Some(format!(
                 "{name} is starting ({})",
-                pod.scheduling_failure().or(pod.waiting_reason()).unwrap_or("Pending")
+                pod.scheduling_failure()
+                    .or(pod.waiting_reason())
+                    .unwrap_or("Pending")
             ))),
         }
     }
 
-    /// Finds out how the reader can mount the volumes without locking the running member out of them.
+    /// Finds out how the reader can mount the volumes without locking the running member out of
+    /// them.
     async fn relabelling(&self, member: Option<&Stored<Pod>>) -> Relabelling {
         if member.is_none_or(|pod| pod.phase() != "Running") {
             return Relabelling::Harmless;
@@ -129,12 +155,18 @@ impl Migration<'_> {
         match self
             .run_in(
                 self.relocation.member.clone(),
-                ["cat", "/proc/self/attr/current"].map(str::to_owned).to_vec(),
+                ["cat", "/proc/self/attr/current"]
+                    .map(str::to_owned)
+                    .to_vec(),
                 COMMAND_TIMEOUT,
             )
             .await
         {
-            Answer::Ended { exit_code: 0, stdout, .. } => Relabelling::of_context(&stdout),
+            Answer::Ended {
+                exit_code: 0,
+                stdout,
+                ..
+            } => Relabelling::of_context(&stdout),
             // The kernel has no security module.
             Answer::Ended { stderr, .. }
                 if stderr.contains("Invalid argument")
@@ -147,45 +179,91 @@ impl Migration<'_> {
     }
 
     async fn run_in(&self, pod: PodName, argv: Vec<String>, timeout: Duration) -> Answer {
-        let probe = Probe { id: "migration", container: self.relocation.container.clone(), argv };
-        self.cluster.exec(&self.workload.namespace, &pod, &probe, timeout).await
+        let probe = Probe {
+            id: "migration",
+            container: self.relocation.container.clone(),
+            argv,
+        };
+        self.cluster
+            .exec(&self.workload.namespace, &pod, &probe, timeout)
+            .await
     }
 
     /// Runs a script in the writer, with the directory of a new volume as `$1`.
-    async fn run_on_volume(&self, relocated: &RelocatedClaim, script: &str, timeout: Duration) -> Answer {
+    async fn run_on_volume(
+        &self,
+        relocated: &RelocatedClaim,
+        script: &str,
+        timeout: Duration,
+    ) -> Answer {
         let argv = Script::argv(script, &[&format!("{VOLUMES_DIR}/{}", relocated.template)]);
-        self.run_in(PodName(self.relocation.writer_pod()), argv, timeout).await
+        self.run_in(PodName(self.relocation.writer_pod()), argv, timeout)
+            .await
     }
 
-    /// Refuses a new volume that is not empty, as a static PV may be: the first pass would delete its files.
-    async fn require_empty(&self, relocated: &RelocatedClaim, volume: &Pv) -> Result<StageProgress, ClusterError> {
-        let name = format!("pv/{}, the new volume of {},", volume.name(), relocated.claim.name);
+    /// Refuses a new volume that is not empty, as a static PV may be: the first pass would delete
+    /// its files.
+    async fn require_empty(
+        &self,
+        relocated: &RelocatedClaim,
+        volume: &Pv,
+    ) -> Result<StageProgress, ClusterError> {
+        let name = format!(
+            "pv/{}, the new volume of {},",
+            volume.name(),
+            relocated.claim.name
+        );
         let mark_as_copy = async || {
-            self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
+            self.patch_volume(
+                volume,
+                json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}}),
+            )
+            .await?;
             Ok(StageProgress::Done)
         };
         // Without a shell, nothing can list it. It is empty if it was provisioned for this run.
         if self.relocation.empty
             && volume.annotation(STATIC_ANNOTATION).is_none()
-            && self.copy_pod(Side::Writer).await?.as_ref().is_some_and(lacks_shell)
+            && self
+                .copy_pod(Side::Writer)
+                .await?
+                .as_ref()
+                .is_some_and(lacks_shell)
         {
             return mark_as_copy().await;
         }
-        match self.run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT).await {
-            Answer::Ended { exit_code: 0, stdout, .. } if stdout.is_empty() => mark_as_copy().await,
-            Answer::Ended { exit_code: 0, stdout, .. } => {
+        match self
+            .run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT)
+            .await
+        {
+            Answer::Ended {
+                exit_code: 0,
+                stdout,
+                ..
+            } if stdout.is_empty() => mark_as_copy().await,
+            Answer::Ended {
+                exit_code: 0,
+                stdout,
+                ..
+            } => {
                 self.retain_foreign_data(volume).await?;
                 let entries = few(&stdout.lines().collect::<Vec<_>>());
-                Err(ClusterError::Conflict(format!("{name} is not empty: it contains {entries}")))
+                Err(ClusterError::Conflict(format!(
+                    "{name} is not empty: it contains {entries}"
+                )))
             }
-            Answer::Ended { stderr, .. } => {
-                Err(ClusterError::Conflict(format!("{name} cannot be listed: {}", stderr.trim())))
-            }
-            Answer::Failed(why) => Ok(StageProgress::Waiting(format!("{name} cannot be listed: {why}"))),
+            Answer::Ended { stderr, .. } => Err(ClusterError::Conflict(format!(
+                "{name} cannot be listed: {}",
+                stderr.trim()
+            ))),
+            Answer::Failed(why) => Ok(StageProgress::Waiting(format!(
+                "{name} cannot be listed: {why}"
+            ))),
         }
     }
 
-    /// Deletes the copy from a new volume that was empty before. If the writer cannot do that, the volume stays marked as a copy.
+    /// Deletes the copy from a new volume that was empty before. If the writer cannot do that, the
+    /// volume stays marked as a copy.
     pub(super) async fn erase_copy(
         &self,
         relocated: &RelocatedClaim,
@@ -194,16 +272,25 @@ impl Migration<'_> {
         if !self.is_running(Side::Writer).await? {
             return Ok(StageProgress::Done);
         }
-        let erase = format!("{}\n{}", stop_movers_script(WORK_DIR), for_each_entry(r#"rm -rf -- "$f" || exit 1"#));
+        let erase = format!(
+            "{}\n{}",
+            stop_movers_script(WORK_DIR),
+            for_each_entry(r#"rm -rf -- "$f" || exit 1"#)
+        );
         match self.run_on_volume(relocated, &erase, ERASE_TIMEOUT).await {
             Answer::Ended { exit_code: 0, .. } => {
-                self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: null}}})).await?;
+                self.patch_volume(
+                    volume,
+                    json!({"metadata": {"annotations": {COPIED_ANNOTATION: null}}}),
+                )
+                .await?;
                 Ok(StageProgress::Done)
             }
             Answer::Ended { .. } => Ok(StageProgress::Done),
-            Answer::Failed(why) => {
-                Ok(StageProgress::Waiting(format!("erasing the copy on pv/{}: {why}", volume.name())))
-            }
+            Answer::Failed(why) => Ok(StageProgress::Waiting(format!(
+                "erasing the copy on pv/{}: {why}",
+                volume.name()
+            ))),
         }
     }
 
@@ -215,20 +302,28 @@ impl Migration<'_> {
 
     /// Whether a copy pod runs and is not terminating.
     pub(super) async fn is_running(&self, side: Side) -> Result<bool, ClusterError> {
-        Ok(self.copy_pod(side).await?.is_some_and(|pod| pod.is_running()))
+        Ok(self
+            .copy_pod(side)
+            .await?
+            .is_some_and(|pod| pod.is_running()))
     }
 
     /// Deletes a copy pod without waiting for its kubelet.
     pub(super) async fn force_delete_copy_pod(&self, side: Side) -> Result<(), ClusterError> {
-        let Some(pod) = self.copy_pod(side).await? else { return Ok(()) };
+        let Some(pod) = self.copy_pod(side).await? else {
+            return Ok(());
+        };
         self.force_delete_pod(&pod).await
     }
 
     pub(super) async fn force_delete_pod(&self, pod: &Stored<Pod>) -> Result<(), ClusterError> {
-        self.pods().delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0})).await
+        self.pods()
+            .delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0}))
+            .await
     }
 
-    /// Deletes the writer and the PVCs with which the new volumes were created. Done when they no longer exist.
+    /// Deletes the writer and the PVCs with which the new volumes were created. Done when they no
+    /// longer exist.
     pub(super) async fn delete_writer(&self) -> Result<StageProgress, ClusterError> {
         let (writer, mut claims) = (self.copy_pod(Side::Writer).await?, Vec::new());
         for relocated in &self.relocation.claims {
@@ -242,7 +337,9 @@ impl Migration<'_> {
         }
         Ok(match (writer, claims.first()) {
             (Some(pod), _) => StageProgress::Waiting(format!("{} is terminating", pod.name())),
-            (None, Some(claim)) => StageProgress::Waiting(format!("pvc/{} is terminating", claim.name())),
+            (None, Some(claim)) => {
+                StageProgress::Waiting(format!("pvc/{} is terminating", claim.name()))
+            }
             (None, None) => StageProgress::Done,
         })
     }
@@ -256,8 +353,15 @@ mod tests {
         let volume = tempfile::tempdir().unwrap();
         let list = |directory: &std::path::Path| {
             let script = super::for_each_entry(r#"echo "/$f""#);
-            let output = std::process::Command::new("sh").args(["-c", &script, "sh"]).arg(directory).output().unwrap();
-            (output.status.success(), String::from_utf8(output.stdout).unwrap())
+            let output = std::process::Command::new("sh")
+                .args(["-c", &script, "sh"])
+                .arg(directory)
+                .output()
+                .unwrap();
+            (
+                output.status.success(),
+                String::from_utf8(output.stdout).unwrap(),
+            )
         };
         std::fs::create_dir(volume.path().join("lost+found")).unwrap();
         assert_eq!(list(volume.path()), (true, String::new()));

@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::Migration;
 use super::pods::Side;
 use super::volumes::{
-    BOUND_BY_CONTROLLER, CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, STATIC_ANNOTATION, deleted_error,
-    has_provisioner, replacement_claim,
+    BOUND_BY_CONTROLLER, CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, STATIC_ANNOTATION,
+    deleted_error, has_provisioner, replacement_claim,
 };
 use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode};
 use crate::execute::effects::{StageProgress, fence};
 use crate::model::{
-    FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL,
-    retained_for,
+    FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL,
+    SWAPPED_LABEL, retained_for,
 };
 use crate::plan::{ObjectRef, RelocatedClaim};
 
@@ -23,21 +23,37 @@ use crate::plan::{ObjectRef, RelocatedClaim};
 fn without_marks(policy: &str) -> Value {
     json!({
         "metadata": {
-            "labels": {HELPER_LABEL: null, SWAPPED_LABEL: null, RETAINED_LABEL: null, RETAINED_DATA_LABEL: null, SUCCESSOR_LABEL: null},
-            "annotations": {CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null, STATIC_ANNOTATION: null},
+            "labels": {
+                HELPER_LABEL: null,
+                SWAPPED_LABEL: null,
+                RETAINED_LABEL: null,
+                RETAINED_DATA_LABEL: null,
+                SUCCESSOR_LABEL: null,
+            },
+            "annotations": {
+                CLAIM_ANNOTATION: null,
+                COPIED_ANNOTATION: null,
+                STATIC_ANNOTATION: null,
+            },
         },
         "spec": {"persistentVolumeReclaimPolicy": policy},
     })
 }
 
 impl Migration<'_> {
-    /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can create these again.
+    /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can
+    /// create these again.
     pub(super) async fn protect(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
             let name = &relocated.volume.name;
-            let volume = self.old_volume(relocated).await?.ok_or_else(|| deleted_error(&format!("pv/{name}")))?;
-            let manifest = replacement_claim(&self.old_claim(relocated).await?, Some(name)).to_string();
-            // The volume may have the marks of an earlier rebuild, or have been bound again after it was retained.
+            let volume = self
+                .old_volume(relocated)
+                .await?
+                .ok_or_else(|| deleted_error(&format!("pv/{name}")))?;
+            let manifest =
+                replacement_claim(&self.old_claim(relocated).await?, Some(name)).to_string();
+            // The volume may have the marks of an earlier rebuild, or have been bound again after
+            // it was retained.
             let mut patch = without_marks("Retain");
             patch["metadata"]["annotations"][CLAIM_ANNOTATION] = json!(manifest);
             self.patch_volume(&volume, patch).await?;
@@ -45,12 +61,16 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Restores the reclaim policy of the old volumes that the member uses. The others are retained: no PVC protects their data.
+    /// Restores the reclaim policy of the old volumes that the member uses. The others are
+    /// retained: no PVC protects their data.
     pub(super) async fn unprotect(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
-            let Some(volume) = self.old_volume(relocated).await? else { continue };
+            let Some(volume) = self.old_volume(relocated).await? else {
+                continue;
+            };
             if self.is_in_use(relocated, &volume).await? {
-                self.patch_volume(&volume, without_marks(&relocated.policy)).await?;
+                self.patch_volume(&volume, without_marks(&relocated.policy))
+                    .await?;
             } else if volume.is_reserved() || fence::is_fenced(&volume) {
                 // It still belongs to the member, whose PVC is terminating or Lost.
                 self.patch_volume(&volume, without_marks("Retain")).await?;
@@ -61,7 +81,8 @@ impl Migration<'_> {
         Ok(())
     }
 
-    /// Keeps a PV that the member no longer uses, until `cleanup`. It no longer belongs to this run.
+    /// Keeps a PV that the member no longer uses, until `cleanup`. It no longer belongs to this
+    /// run.
     pub(super) async fn retain(&self, volume: &Pv, data: RetainedData) -> Result<(), ClusterError> {
         let mut patch = self.retained_labels(data);
         patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
@@ -76,14 +97,17 @@ impl Migration<'_> {
 
     /// Labels a new volume so that an undo does not delete the files that it had before the run.
     pub(super) async fn retain_foreign_data(&self, volume: &Pv) -> Result<(), ClusterError> {
-        self.patch_volume(volume, self.retained_labels(RetainedData::Unique)).await
+        self.patch_volume(volume, self.retained_labels(RetainedData::Unique))
+            .await
     }
 
-    /// Labels the new volumes so that an undo retains them, because an old one cannot be read completely. Returns their names.
+    /// Labels the new volumes so that an undo retains them, because an old one cannot be read
+    /// completely. Returns their names.
     pub(super) async fn retain_copies(&self) -> Result<Vec<String>, ClusterError> {
         let mut names = Vec::new();
         for volume in self.new_volumes().await? {
-            self.patch_volume(&volume, self.retained_labels(RetainedData::Rescued)).await?;
+            self.patch_volume(&volume, self.retained_labels(RetainedData::Rescued))
+                .await?;
             names.push(format!("pv/{}", volume.name()));
         }
         Ok(names)
@@ -102,21 +126,33 @@ impl Migration<'_> {
     /// Gives the new volumes the reclaim policy of the old ones.
     pub(super) async fn finalize(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
-            let Some(volume) = self.new_volume(relocated).await? else { continue };
+            let Some(volume) = self.new_volume(relocated).await? else {
+                continue;
+            };
             if let Some(old) = self.old_volume(relocated).await? {
-                self.patch_volume(&old, json!({"metadata": {"labels": {SUCCESSOR_LABEL: volume.uid()}}})).await?;
+                self.patch_volume(
+                    &old,
+                    json!({"metadata": {"labels": {SUCCESSOR_LABEL: volume.uid()}}}),
+                )
+                .await?;
             }
             let mut policy = "Retain";
             if self.is_in_use(relocated, &volume).await? {
                 // Data that was retained stays retained, whatever policy a static PV had before.
-                let of_static = volume.annotation(STATIC_ANNOTATION).filter(|_| relocated.new_policy() != "Retain");
+                let of_static = volume
+                    .annotation(STATIC_ANNOTATION)
+                    .filter(|_| relocated.new_policy() != "Retain");
                 policy = of_static.unwrap_or(relocated.new_policy());
-                let patch = json!({"metadata": {
-                    "uid": volume.claim_uid(), "annotations": {SELECTED_NODE: self.relocation.target.node.name},
-                }});
+                let patch = json!({
+                    "metadata": {
+                        "uid": volume.claim_uid(),
+                        "annotations": {SELECTED_NODE: self.relocation.target.node.name},
+                    },
+                });
                 self.claims().patch(&relocated.claim.name, &patch).await?;
             }
-            // After a rebuild, `undo` can still return to the old volume while that is kept, and needs the marks to find the new one.
+            // After a rebuild, `undo` can still return to the old volume while that is kept, and
+            // needs the marks to find the new one.
             if self.relocation.empty {
                 set_reclaim_policy(self.cluster, &volume, policy).await?;
             } else {
@@ -129,15 +165,22 @@ impl Migration<'_> {
     /// Deletes the copy pods and the temporary PVCs, and disposes of the new volumes.
     pub(super) async fn discard(&self) -> Result<StageProgress, ClusterError> {
         let target = &self.relocation.target;
-        self.set_relocation_taint(target, false, RequestMode::Apply).await?;
+        self.set_relocation_taint(target, false, RequestMode::Apply)
+            .await?;
         self.force_delete_copy_pod(Side::Reader).await?;
         // Nothing can be deleted on a node that is down, and the undo must not wait for it.
         let is_target_ready = self.is_node_ready(&target.node.name).await?;
         for relocated in &self.relocation.claims {
-            let Some(volume) = self.adopt_new_volume(relocated).await? else { continue };
-            let is_static_copy =
-                [STATIC_ANNOTATION, COPIED_ANNOTATION].iter().all(|key| volume.annotation(key).is_some());
-            if is_static_copy && is_target_ready && self.reason_to_retain(relocated, &volume).await?.is_none() {
+            let Some(volume) = self.adopt_new_volume(relocated).await? else {
+                continue;
+            };
+            let is_static_copy = [STATIC_ANNOTATION, COPIED_ANNOTATION]
+                .iter()
+                .all(|key| volume.annotation(key).is_some());
+            if is_static_copy
+                && is_target_ready
+                && self.reason_to_retain(relocated, &volume).await?.is_none()
+            {
                 complete!(self.erase_copy(relocated, &volume));
             }
         }
@@ -146,10 +189,17 @@ impl Migration<'_> {
         }
         complete!(self.delete_writer());
         for relocated in &self.relocation.claims {
-            let Some(volume) = self.new_volume(relocated).await? else { continue };
+            let Some(volume) = self.new_volume(relocated).await? else {
+                continue;
+            };
             let has_copy = volume.annotation(COPIED_ANNOTATION).is_some();
-            match (volume.annotation(STATIC_ANNOTATION), self.reason_to_retain(relocated, &volume).await?) {
-                (Some(policy), _) if !has_copy => self.return_static_volume(&volume, policy).await?,
+            match (
+                volume.annotation(STATIC_ANNOTATION),
+                self.reason_to_retain(relocated, &volume).await?,
+            ) {
+                (Some(policy), _) if !has_copy => {
+                    self.return_static_volume(&volume, policy).await?
+                }
                 (_, Some(data)) => self.retain(&volume, data).await?,
                 (None, None) if is_target_ready && volume.phase() != "Failed" => {
                     return self.delete_copy(&volume).await;
@@ -160,16 +210,25 @@ impl Migration<'_> {
         Ok(StageProgress::Done)
     }
 
-    /// Finds the new volume, even if the run stopped before it was labelled: a static PV must not be reclaimed with the temporary PVC.
-    async fn adopt_new_volume(&self, relocated: &RelocatedClaim) -> Result<Option<Pv>, ClusterError> {
+    /// Finds the new volume, even if the run stopped before it was labelled: a static PV must not
+    /// be reclaimed with the temporary PVC.
+    async fn adopt_new_volume(
+        &self,
+        relocated: &RelocatedClaim,
+    ) -> Result<Option<Pv>, ClusterError> {
         if let Some(volume) = self.new_volume(relocated).await? {
             return Ok(Some(volume));
         }
-        if self.copy_claim(relocated).await?.is_none_or(|claim| claim.phase() != "Bound") {
+        if self
+            .copy_claim(relocated)
+            .await?
+            .is_none_or(|claim| claim.phase() != "Bound")
+        {
             return Ok(None);
         }
         // The old PVC may be gone, and only its name is needed to find the volume again.
-        let old = Pvc::decode(json!({"metadata": {"name": relocated.claim.name}})).unwrap_or_default();
+        let old =
+            Pvc::decode(json!({"metadata": {"name": relocated.claim.name}})).unwrap_or_default();
         self.protect_new_volume(relocated, &old).await.map(Some)
     }
 
@@ -184,12 +243,17 @@ impl Migration<'_> {
         {
             return Ok(Some(RetainedData::Unique));
         }
-        // Some provisioners name the directory after the PVC, so it may be that of a PV that an earlier run has retained.
+        // Some provisioners name the directory after the PVC, so it may be that of a PV that an
+        // earlier run has retained.
         if volume_with_same_data(self.cluster, volume).await?.is_some() {
             return Ok(Some(RetainedData::Unique));
         }
         // A PV stays `Bound` when its node fails.
-        if volume.label(RETAINED_LABEL).is_some() || !self.is_node_ready(&self.relocation.source.node.name).await? {
+        if volume.label(RETAINED_LABEL).is_some()
+            || !self
+                .is_node_ready(&self.relocation.source.node.name)
+                .await?
+        {
             return Ok(Some(RetainedData::Rescued));
         }
         let is_old_in_use = match self.old_volume(relocated).await? {
@@ -201,7 +265,8 @@ impl Migration<'_> {
 
     /// Makes a PV that existed before the run available again, as it was.
     async fn return_static_volume(&self, volume: &Pv, policy: &str) -> Result<(), ClusterError> {
-        // One patch: with the policy `Delete`, a PV that still refers to its deleted PVC would be erased.
+        // One patch: with the policy `Delete`, a PV that still refers to its deleted PVC would be
+        // erased.
         let mut patch = without_marks(policy);
         patch["metadata"]["annotations"][BOUND_BY_CONTROLLER] = Value::Null;
         patch["spec"]["claimRef"] = Value::Null;
@@ -215,7 +280,10 @@ impl Migration<'_> {
         } else {
             set_reclaim_policy(self.cluster, volume, "Delete").await?;
         }
-        Ok(StageProgress::Waiting(format!("pv/{} is being deleted", volume.name())))
+        Ok(StageProgress::Waiting(format!(
+            "pv/{} is being deleted",
+            volume.name()
+        )))
     }
 
     /// The patch that labels a PV as retained for the member.
@@ -226,16 +294,24 @@ impl Migration<'_> {
 }
 
 /// Sets the reclaim policy of a PV, if it has not changed since it was read.
-pub(super) async fn set_reclaim_policy(cluster: &Cluster, volume: &Pv, policy: &str) -> Result<(), ClusterError> {
+pub(super) async fn set_reclaim_policy(
+    cluster: &Cluster,
+    volume: &Pv,
+    policy: &str,
+) -> Result<(), ClusterError> {
     if volume.reclaim_policy() == Some(policy) {
         return Ok(());
     }
     let patch = json!({"spec": {"persistentVolumeReclaimPolicy": policy}});
-    cluster.cluster_scoped().patch_unchanged(volume, patch).await.map(drop)
+    cluster
+        .cluster_scoped()
+        .patch_unchanged(volume, patch)
+        .await
+        .map(drop)
 }
 
-/// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no longer exists (`orphaned`), only the PV
-/// object can be deleted.
+/// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no
+/// longer exists (`orphaned`), only the PV object can be deleted.
 ///
 /// # Errors
 /// If the volume is in use, or another PV refers to the same data.
@@ -245,33 +321,54 @@ pub(in crate::execute) async fn delete_volume(
     orphaned: bool,
 ) -> Result<(), ClusterError> {
     let volumes = cluster.cluster_scoped::<PersistentVolume>();
-    let Some(volume) = volumes.find_same(name, uid).await? else { return Ok(()) };
+    let Some(volume) = volumes.find_same(name, uid).await? else {
+        return Ok(());
+    };
     if volume.phase() != "Released" {
-        return Err(ClusterError::Conflict(format!("pv/{name} is no longer Released")));
+        return Err(ClusterError::Conflict(format!(
+            "pv/{name} is no longer Released"
+        )));
     }
     if let Some(other) = volume_with_same_data(cluster, &volume).await? {
-        return Err(ClusterError::Conflict(format!("pv/{name} is kept: pv/{} has the same data", other.name())));
+        return Err(ClusterError::Conflict(format!(
+            "pv/{name} is kept: pv/{} has the same data",
+            other.name()
+        )));
     }
     if has_provisioner(&volume) {
         set_reclaim_policy(cluster, &volume, "Delete").await?;
     }
-    if orphaned || !has_provisioner(&volume) { volumes.delete(name, uid.as_str()).await } else { Ok(()) }
+    if orphaned || !has_provisioner(&volume) {
+        volumes.delete(name, uid.as_str()).await
+    } else {
+        Ok(())
+    }
 }
 
 /// Finds another PV that refers to the data of this one.
 async fn volume_with_same_data(cluster: &Cluster, volume: &Pv) -> Result<Option<Pv>, ClusterError> {
     let all = cluster.cluster_scoped::<PersistentVolume>().list().await?;
-    Ok(all.into_iter().find(|other| other.uid() != volume.uid() && storage_identity(other) == storage_identity(volume)))
+    Ok(all.into_iter().find(|other| {
+        other.uid() != volume.uid() && storage_identity(other) == storage_identity(volume)
+    }))
 }
 
 /// Identifies the data of a volume: PVs with the same value share it.
 fn storage_identity(volume: &Pv) -> (&str, Option<&VolumeNodeAffinity>) {
-    let Some(spec) = &volume.spec else { return (volume.uid(), None) };
+    let Some(spec) = &volume.spec else {
+        return (volume.uid(), None);
+    };
     let locations = [
         spec.local.as_ref().map(|local| &local.path),
         spec.host_path.as_ref().map(|host| &host.path),
         spec.csi.as_ref().map(|csi| &csi.volume_handle),
     ];
-    let location = locations.into_iter().flatten().find(|location| !location.is_empty());
-    (location.map_or(volume.uid(), String::as_str), spec.node_affinity.as_ref())
+    let location = locations
+        .into_iter()
+        .flatten()
+        .find(|location| !location.is_empty());
+    (
+        location.map_or(volume.uid(), String::as_str),
+        spec.node_affinity.as_ref(),
+    )
 }

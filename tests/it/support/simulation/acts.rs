@@ -32,38 +32,66 @@ pub(crate) enum Act {
 }
 
 impl World {
-    /// Performs an act, and lets time pass. Returns `false` if the act changes nothing in this state.
+    /// Performs an act, and lets time pass. Returns `false` if the act changes nothing in this
+    /// state.
     pub(crate) fn act(&mut self, act: Act) -> bool {
         self.settle();
         let before = self.clone();
-        let fenced = || before.volumes.iter().filter(|(_, volume)| volume.fence_label.is_some()).map(|(id, _)| *id);
-        let is_standby = |member| before.server(member).is_some_and(|server| server.is_standby);
+        let fenced = || {
+            before
+                .volumes
+                .iter()
+                .filter(|(_, volume)| volume.fence_label.is_some())
+                .map(|(id, _)| *id)
+        };
+        let is_standby = |member| {
+            before
+                .server(member)
+                .is_some_and(|server| server.is_standby)
+        };
         match act {
             Act::Wait => return true,
             Act::Freeze | Act::PowerOff => {
                 self.writer.announced_loss = self.data(0).wal[self.data(1).wal.len()..].to_vec();
                 self.server_mut(0).is_frozen = true;
-                self.nodes[0].is_down = self.pod(0).server.take_if(|_| act == Act::PowerOff).is_some();
+                self.nodes[0].is_down = self
+                    .pod(0)
+                    .server
+                    .take_if(|_| act == Act::PowerOff)
+                    .is_some();
             }
             Act::Recover => {
                 self.nodes.iter_mut().for_each(|node| node.is_down = false);
-                self.pods.values_mut().flat_map(|pod| &mut pod.server).for_each(|server| server.is_frozen = false);
+                self.pods
+                    .values_mut()
+                    .flat_map(|pod| &mut pod.server)
+                    .for_each(|server| server.is_frozen = false);
             }
-            Act::Hang(member) if before.server(member).is_some() => self.server_mut(member).is_frozen = true,
+            Act::Hang(member) if before.server(member).is_some() => {
+                self.server_mut(member).is_frozen = true
+            }
             Act::Cordon(node) => self.nodes[node].is_cordoned = true,
-            Act::Uncordon => self.nodes.iter_mut().for_each(|node| node.is_cordoned = false),
+            Act::Uncordon => self
+                .nodes
+                .iter_mut()
+                .for_each(|node| node.is_cordoned = false),
             Act::Unfence => {
                 self.nodes.fill(Node::default());
                 fenced().for_each(|id| self.set_fence(id, false));
             }
             Act::UnfenceBriefly => {
-                let Some((member, _)) = before.pods.iter().find(|(_, pod)| pod.node.is_none()) else { return false };
+                let Some((member, _)) = before.pods.iter().find(|(_, pod)| pod.node.is_none())
+                else {
+                    return false;
+                };
                 self.act(Act::Unfence);
                 self.nodes.clone_from(&before.nodes);
                 fenced().for_each(|id| self.set_fence(id, true));
                 self.pod(*member).is_terminating = true;
             }
-            Act::DeletePod(member) if self.pods.contains_key(&member) => self.pod(member).is_terminating = true,
+            Act::DeletePod(member) if self.pods.contains_key(&member) => {
+                self.pod(member).is_terminating = true
+            }
             Act::DeleteClaim(member) if is_standby(member) => {
                 self.claims.get_mut(&member).unwrap().is_terminating = true;
                 self.pod(member).is_terminating = true;
@@ -83,7 +111,11 @@ impl World {
         }
         self.settle();
         if act == Act::Unfence && before.writer.violation.is_none() {
-            self.writer.has_manual_split_brain |= self.writer.violation.take_if(|why| *why == TWO_PRIMARIES).is_some();
+            self.writer.has_manual_split_brain |= self
+                .writer
+                .violation
+                .take_if(|why| *why == TWO_PRIMARIES)
+                .is_some();
         }
         true
     }
@@ -93,7 +125,11 @@ impl World {
             let (source, own) = (self.data(primary).clone(), self.data_mut(member));
             (own.wal, own.timeline) = (source.wal, source.timeline);
         }
-        for other in self.members(|_| true).into_iter().filter(|other| *other != member) {
+        for other in self
+            .members(|_| true)
+            .into_iter()
+            .filter(|other| *other != member)
+        {
             self.shut_down(other);
             self.data_mut(member).slots.insert(other);
             let data = self.data_mut(other);

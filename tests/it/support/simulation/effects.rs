@@ -2,7 +2,9 @@
 
 use kubectl_stateful::execute::SendError;
 use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT};
-use kubectl_stateful::plan::{Effect, HelperPod, ObjectRef, Operation, Plan, Relocation, RequiredReads, Stage};
+use kubectl_stateful::plan::{
+    Effect, HelperPod, ObjectRef, Operation, Plan, Relocation, RequiredReads, Stage,
+};
 use kubectl_stateful::planner::current_pod;
 
 use super::world::{COPY_CLAIM, Claim, Node, Volume, World, number};
@@ -26,7 +28,10 @@ fn uid(object_ref: &ObjectRef) -> u32 {
 }
 
 fn change_entry(entry: &mut Option<String>, from: Option<&String>, to: Option<&String>) -> Sent {
-    require([from, to].contains(&entry.as_ref()), "another user or controller changed it")?;
+    require(
+        [from, to].contains(&entry.as_ref()),
+        "another user or controller changed it",
+    )?;
     *entry = to.cloned();
     Ok(())
 }
@@ -42,10 +47,15 @@ impl World {
         let plan = &process.plan;
         match effect {
             Effect::SetReplicas { from, to } => {
-                require(self.replicas == *from, "another user or controller changed the replicas")?;
+                require(
+                    self.replicas == *from,
+                    "another user or controller changed the replicas",
+                )?;
                 self.replicas = *to;
             }
-            Effect::Annotate { key, value } => drop(self.annotations.insert(key.clone(), value.clone())),
+            Effect::Annotate { key, value } => {
+                drop(self.annotations.insert(key.clone(), value.clone()))
+            }
             Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
                 self.run(plan, pod, operation)?;
             }
@@ -53,7 +63,12 @@ impl World {
                 self.run(plan, &from.pod, &from.operation)?;
                 self.run(plan, &into.pod, &into.operation)?;
             }
-            Effect::PipeToNewPod { from, member, operation, .. } => {
+            Effect::PipeToNewPod {
+                from,
+                member,
+                operation,
+                ..
+            } => {
                 self.run(plan, &from.pod, &from.operation)?;
                 self.run_script(number(member.as_str()), operation)?;
             }
@@ -61,22 +76,38 @@ impl World {
             Effect::Coordinate { waiter, .. } => self.run(plan, &waiter.pod, &waiter.operation)?,
             Effect::SetServiceSelector { to, .. } => self.service_target = Some(to.clone()),
             Effect::ReplaceEndpoint { from, to, .. } => {
-                require(self.service_target.as_ref() == Some(&from.address), "the address is no longer listed")?;
+                require(
+                    self.service_target.as_ref() == Some(&from.address),
+                    "the address is no longer listed",
+                )?;
                 self.service_target = Some(to.address.clone());
             }
-            Effect::Label { pod: object_ref, from, to, .. } => {
+            Effect::Label {
+                pod: object_ref,
+                from,
+                to,
+                ..
+            } => {
                 self.ensure_same_member(plan, object_ref)?;
                 let pod = self.pod(number(&object_ref.name));
-                let from = if pod.uid == uid(object_ref) { from.clone() } else { pod.role_label.clone() };
+                let from = if pod.uid == uid(object_ref) {
+                    from.clone()
+                } else {
+                    pod.role_label.clone()
+                };
                 change_entry(&mut pod.role_label, from.as_ref(), to.as_ref())?;
             }
             Effect::DeleteClaim { claim } => {
-                let Some(found) = self.claims.get_mut(&number(&claim.name)) else { return Ok(()) };
+                let Some(found) = self.claims.get_mut(&number(&claim.name)) else {
+                    return Ok(());
+                };
                 require(found.uid == uid(claim), "the PVC was recreated")?;
                 found.is_terminating = true;
             }
             Effect::DeleteVolume { volume, .. } => {
-                let Some(found) = self.volumes.get(&uid(volume)) else { return Ok(()) };
+                let Some(found) = self.volumes.get(&uid(volume)) else {
+                    return Ok(());
+                };
                 require(self.is_released(found), "the PV is no longer Released")?;
                 self.volume(uid(volume))?.has_retain_policy = false;
             }
@@ -85,21 +116,37 @@ impl World {
                 self.pod(number(&pod.name)).is_terminating = true;
             }
             Effect::DeletePod { pod, .. } => {
-                let Some(found) = self.pods.get_mut(&number(&pod.name)) else { return Ok(()) };
+                let Some(found) = self.pods.get_mut(&number(&pod.name)) else {
+                    return Ok(());
+                };
                 require(found.uid == uid(pod), "the pod was recreated")?;
                 found.is_terminating = true;
             }
             Effect::Cordon { node, cordoned } => {
-                require(!(*cordoned && self.node(node).is_cordoned), "the node is already cordoned")?;
+                require(
+                    !(*cordoned && self.node(node).is_cordoned),
+                    "the node is already cordoned",
+                )?;
                 self.node(node).is_cordoned = *cordoned;
             }
-            Effect::Fence { volumes, fenced, .. } => {
+            Effect::Fence {
+                volumes, fenced, ..
+            } => {
                 require(self.has_claim(&volumes[0].claim), "the PVC was recreated")?;
                 self.set_fence(uid(&volumes[0].volume), *fenced);
             }
-            Effect::OutOfService { node, tainted, member } => {
-                let Node { is_down, taints, .. } = self.node(node);
-                require(!tainted || *is_down && !taints.contains(OUT_OF_SERVICE_TAINT), "it is Ready or tainted")?;
+            Effect::OutOfService {
+                node,
+                tainted,
+                member,
+            } => {
+                let Node {
+                    is_down, taints, ..
+                } = self.node(node);
+                require(
+                    !tainted || *is_down && !taints.contains(OUT_OF_SERVICE_TAINT),
+                    "it is Ready or tainted",
+                )?;
                 self.taint(node, OUT_OF_SERVICE_TAINT, *tainted);
                 self.out_of_service_for = member.to_string();
             }
@@ -113,7 +160,9 @@ impl World {
             Effect::HoldRollout { .. }
             | Effect::SetTemplate { .. }
             | Effect::Resize(_)
-            | Effect::SnapshotClaims { .. } => unreachable!("only the scenes have revisions and CSI drivers"),
+            | Effect::SnapshotClaims { .. } => {
+                unreachable!("only the scenes have revisions and CSI drivers")
+            }
         }
         Ok(())
     }
@@ -128,11 +177,15 @@ impl World {
     }
 
     fn volume(&mut self, id: u32) -> Result<&mut Volume, SendError> {
-        self.volumes.get_mut(&id).ok_or_else(|| SendError::Refused("the PV was deleted".to_owned()))
+        self.volumes
+            .get_mut(&id)
+            .ok_or_else(|| SendError::Refused("the PV was deleted".to_owned()))
     }
 
     fn has_claim(&self, object_ref: &ObjectRef) -> bool {
-        self.claims.values().any(|claim| claim.uid == uid(object_ref))
+        self.claims
+            .values()
+            .any(|claim| claim.uid == uid(object_ref))
     }
 
     pub(super) fn ensure_same_member(&self, plan: &Plan, object_ref: &ObjectRef) -> Sent {
@@ -141,9 +194,16 @@ impl World {
             _ if number(&object_ref.name) >= self.replicas => refuse("it is no longer a member"),
             None => retry("the pod is not recreated yet"),
             Some(_) => {
-                let snapshot = self.snapshot(RequiredReads { pods: true, claims: true, ..RequiredReads::default() });
+                let snapshot = self.snapshot(RequiredReads {
+                    pods: true,
+                    claims: true,
+                    ..RequiredReads::default()
+                });
                 require(
-                    current_pod(plan, &snapshot, object_ref).value().unwrap().is_some(),
+                    current_pod(plan, &snapshot, object_ref)
+                        .value()
+                        .unwrap()
+                        .is_some(),
                     "the pod has other volumes",
                 )
             }
@@ -157,17 +217,26 @@ impl World {
 
     /// Runs `rejoin.sh`, which overwrites the data even if a server uses it.
     fn run_helper_pod(&mut self, plan: &Plan, helper: &HelperPod) -> Sent {
-        let (member, in_phase) =
-            (number(helper.member.as_str()), |phase| Some((helper.name.clone(), plan.id.0.clone(), phase)));
-        if self.helper.is_none() || self.nodes[number(helper.node.as_ref().unwrap().as_str()) as usize].is_down {
+        let (member, in_phase) = (number(helper.member.as_str()), |phase| {
+            Some((helper.name.clone(), plan.id.0.clone(), phase))
+        });
+        if self.helper.is_none()
+            || self.nodes[number(helper.node.as_ref().unwrap().as_str()) as usize].is_down
+        {
             let fenced = &helper.volumes.fenced()[0];
             require(self.has_claim(&fenced.claim), "the PVC was recreated")?;
-            require(self.volume(uid(&fenced.volume))?.fence_label.is_some(), "the PV is no longer fenced")?;
+            require(
+                self.volume(uid(&fenced.volume))?.fence_label.is_some(),
+                "the PV is no longer fenced",
+            )?;
             (self.helper, self.mounted_claim) = (in_phase("Running"), Some(member));
             return retry("the helper pod is starting");
         }
         if self.helper == in_phase("Running") {
-            let input = helper.input.as_ref().expect("PostgreSQL has no other helper pods");
+            let input = helper
+                .input
+                .as_ref()
+                .expect("PostgreSQL has no other helper pods");
             self.run(plan, &input.pod, &input.operation)?;
             if self.server(member).is_some() {
                 self.writer.violation = Some("the data of a running server was overwritten");
@@ -180,16 +249,28 @@ impl World {
 
     fn relocate(&mut self, stage: Stage, relocation: &Relocation, process: &mut Process) -> Sent {
         let (member, source) = (number(relocation.member.as_str()), &relocation.source.node);
-        let (old, new) = (uid(&relocation.claims[0].volume), self.new_volume.unwrap_or_default());
+        let (old, new) = (
+            uid(&relocation.claims[0].volume),
+            self.new_volume.unwrap_or_default(),
+        );
         let has_old_claim = self.has_claim(&relocation.claims[0].claim);
-        let (node, target) = (self.pods.get(&member).and_then(|pod| pod.node), number(&relocation.target.node.name));
-        let is_swapped = self.volumes.get(&new).is_some_and(|volume| volume.swapped.is_some());
+        let (node, target) = (
+            self.pods.get(&member).and_then(|pod| pod.node),
+            number(&relocation.target.node.name),
+        );
+        let is_swapped = self
+            .volumes
+            .get(&new)
+            .is_some_and(|volume| volume.swapped.is_some());
         match stage {
             Stage::Protect => self.volume(old)?.has_retain_policy = true,
-            Stage::Unprotect if self.uses(member, old) => self.volume(old)?.has_retain_policy = false,
+            Stage::Unprotect if self.uses(member, old) => {
+                self.volume(old)?.has_retain_policy = false
+            }
             Stage::Unprotect => self.retain(old, member)?,
             Stage::Prepare => {
-                require(has_old_claim, "the PVC was recreated").and_then(|()| self.prepare(member, target))?;
+                require(has_old_claim, "the PVC was recreated")
+                    .and_then(|()| self.prepare(member, target))?;
             }
             Stage::Copy | Stage::Finish => {
                 self.relocate(Stage::Prepare, relocation, process)?;
@@ -198,21 +279,37 @@ impl World {
                 process.final_copy_done = stage == Stage::Finish;
             }
             Stage::BlockNode | Stage::UnblockNode => {
-                self.taint(source, &format!("{RELOCATION_TAINT}one"), stage == Stage::BlockNode);
+                self.taint(
+                    source,
+                    &format!("{RELOCATION_TAINT}one"),
+                    stage == Stage::BlockNode,
+                );
             }
             Stage::Cordon if self.node(source).is_cordoned => {}
-            Stage::Cordon => (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true)),
-            Stage::AllowReturn => return self.allow_return(member, source),
-            Stage::Reserve | Stage::Swap if !is_swapped && node.is_some() => refuse("the member is scheduled")?,
-            Stage::Reserve | Stage::Swap if !is_swapped && !process.final_copy_done => {
-                return Err(SendError::CopyOutdated("the run was interrupted".to_owned()));
+            Stage::Cordon => {
+                (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true))
             }
-            Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => retry("pods are terminating")?,
+            Stage::AllowReturn => return self.allow_return(member, source),
+            Stage::Reserve | Stage::Swap if !is_swapped && node.is_some() => {
+                refuse("the member is scheduled")?
+            }
+            Stage::Reserve | Stage::Swap if !is_swapped && !process.final_copy_done => {
+                return Err(SendError::CopyOutdated(
+                    "the run was interrupted".to_owned(),
+                ));
+            }
+            Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => {
+                retry("pods are terminating")?
+            }
             Stage::Reserve => self.delete_claim(COPY_CLAIM)?,
             Stage::Swap if node == Some(target) => {}
             Stage::SwapBack if self.uses(member, old) => {}
             Stage::Swap | Stage::SwapBack
-                if node.is_some() && !self.claims.get(&member).is_some_and(|claim| claim.is_terminating) =>
+                if node.is_some()
+                    && !self
+                        .claims
+                        .get(&member)
+                        .is_some_and(|claim| claim.is_terminating) =>
             {
                 refuse("the member is scheduled")?;
             }
@@ -225,7 +322,9 @@ impl World {
                 self.rebind(member, new, |_| has_old_claim)?;
             }
             Stage::SwapBack => {
-                if let Some((_, uid @ None)) = self.volumes.get_mut(&new).map(|volume| &mut volume.claim) {
+                if let Some((_, uid @ None)) =
+                    self.volumes.get_mut(&new).map(|volume| &mut volume.claim)
+                {
                     *uid = Some(0);
                 }
                 self.rebind(member, old, |claim| claim.volume == Some(new))?;
@@ -235,9 +334,15 @@ impl World {
             Stage::Finalize => {
                 self.volume(old)?.retained_for = Some(member);
                 if self.volumes.contains_key(&new) {
-                    require(self.uses(member, new), "the PVC is no longer bound to its new volume")?;
-                    (self.volume(new)?.has_retain_policy, self.volume(new)?.swapped, self.new_volume) =
-                        (false, None, None);
+                    require(
+                        self.uses(member, new),
+                        "the PVC is no longer bound to its new volume",
+                    )?;
+                    (
+                        self.volume(new)?.has_retain_policy,
+                        self.volume(new)?.swapped,
+                        self.new_volume,
+                    ) = (false, None, None);
                 }
                 self.changed_cordon = None;
             }
@@ -247,7 +352,10 @@ impl World {
 
     fn allow_return(&mut self, member: u32, source: &ObjectRef) -> Sent {
         let is_scheduled = member >= self.replicas
-            || self.pods.get(&member).is_some_and(|pod| pod.node.is_some() && !pod.is_terminating);
+            || self
+                .pods
+                .get(&member)
+                .is_some_and(|pod| pod.node.is_some() && !pod.is_terminating);
         match self.changed_cordon.take() {
             Some(true) => self.node(source).is_cordoned = false,
             Some(false) if is_scheduled => self.node(source).is_cordoned = true,
@@ -262,17 +370,26 @@ impl World {
 
     pub(super) fn uses(&self, key: u32, volume: u32) -> bool {
         let both = self.claims.get(&key).zip(self.volumes.get(&volume));
-        both.is_some_and(|(claim, volume)| !claim.is_terminating && volume.claim.1 == Some(claim.uid))
+        both.is_some_and(|(claim, volume)| {
+            !claim.is_terminating && volume.claim.1 == Some(claim.uid)
+        })
     }
 
     fn retain(&mut self, id: u32, member: u32) -> Sent {
         self.new_volume.take_if(|new| *new == id);
-        self.volume(id)
-            .map(|volume| (volume.has_retain_policy, volume.retained_for, volume.swapped) = (true, Some(member), None))
+        self.volume(id).map(|volume| {
+            (
+                volume.has_retain_policy,
+                volume.retained_for,
+                volume.swapped,
+            ) = (true, Some(member), None)
+        })
     }
 
     fn delete_claim(&mut self, key: u32) -> Sent {
-        let Some(claim) = self.claims.get_mut(&key) else { return Ok(()) };
+        let Some(claim) = self.claims.get_mut(&key) else {
+            return Ok(());
+        };
         claim.is_terminating = true;
         retry("the PVC is terminating")
     }
@@ -289,7 +406,8 @@ impl World {
             Some(new) => self.rebind(COPY_CLAIM, new, |_| false)?,
             None => self.new_volume = self.claims[&COPY_CLAIM].volume,
         }
-        self.volume(self.new_volume.unwrap_or_default()).map(|volume| volume.has_retain_policy = true)
+        self.volume(self.new_volume.unwrap_or_default())
+            .map(|volume| volume.has_retain_policy = true)
     }
 
     fn rebind(&mut self, key: u32, volume: u32, may_delete: impl Fn(&Claim) -> bool) -> Sent {
@@ -301,9 +419,20 @@ impl World {
             }
             Some(claim) if claim.is_terminating || claim.volume == Some(volume) => {}
             Some(claim @ Claim { volume: None, .. }) => {
-                self.claims.insert(key, Claim { volume: Some(volume), ..claim });
+                self.claims.insert(
+                    key,
+                    Claim {
+                        volume: Some(volume),
+                        ..claim
+                    },
+                );
             }
-            Some(claim @ Claim { volume: Some(bound), .. }) => {
+            Some(
+                claim @ Claim {
+                    volume: Some(bound),
+                    ..
+                },
+            ) => {
                 require(may_delete(&claim), "the PVC is not the planned one")?;
                 self.volume(bound)?.has_retain_policy = true;
                 self.volume(volume)?.claim = (key, None);
@@ -314,7 +443,9 @@ impl World {
     }
 
     fn discard(&mut self, member: u32, old: u32, new: u32) -> Sent {
-        let Some(volume) = self.volumes.get(&new) else { return self.delete_claim(COPY_CLAIM) };
+        let Some(volume) = self.volumes.get(&new) else {
+            return self.delete_claim(COPY_CLAIM);
+        };
         if volume.swapped.is_some() || !self.uses(member, old) {
             self.retain(new, member)?;
         } else if volume.has_retain_policy {

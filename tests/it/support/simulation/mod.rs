@@ -1,6 +1,7 @@
 //! An in-memory cluster for tests of the executor.
 //!
-//! The [`World`] advances by one tick with every request. This module adds the journal, and faults of the process.
+//! The [`World`] advances by one tick with every request. This module adds the journal, and faults
+//! of the process.
 
 mod acts;
 mod effects;
@@ -44,8 +45,13 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::DiesBefore, Self::DiesAfter, Self::ResponseLost, Self::Busy, Self::Refused];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::DiesBefore,
+        Self::DiesAfter,
+        Self::ResponseLost,
+        Self::Busy,
+        Self::Refused,
+    ];
 }
 
 /// An in-memory cluster with the journal of one run.
@@ -77,11 +83,17 @@ pub(crate) struct FakeCluster {
 impl FakeCluster {
     /// Creates a cluster with a StatefulSet and this many ready pods.
     pub(crate) fn new(replicas: u32) -> Self {
-        Self { world: World::generic(replicas).into(), ..Self::default() }
+        Self {
+            world: World::generic(replicas).into(),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn start_process(&self, plan: &Plan) {
-        self.process.replace(Some(Process { plan: plan.clone(), final_copy_done: false }));
+        self.process.replace(Some(Process {
+            plan: plan.clone(),
+            final_copy_done: false,
+        }));
         self.idle_requests.set(0);
     }
 
@@ -122,11 +134,17 @@ impl FakeCluster {
         }
     }
 
-    /// Performs one operation with `apply`, or injects its fault. `Err` means that no successful response arrives.
+    /// Performs one operation with `apply`, or injects its fault. `Err` means that no successful
+    /// response arrives.
     async fn operate(&self, apply: impl FnOnce()) -> Result<(), Fault> {
         let at = self.operations.get();
         self.operations.set(at + 1);
-        match self.fault.get().filter(|(when, _)| *when == at).map(|(_, fault)| fault) {
+        match self
+            .fault
+            .get()
+            .filter(|(when, _)| *when == at)
+            .map(|(_, fault)| fault)
+        {
             None => apply(),
             Some(Fault::DiesBefore) => self.die().await,
             Some(Fault::DiesAfter) => {
@@ -150,19 +168,32 @@ impl FakeCluster {
 
     fn tick(&self) {
         let has_changed = self.world.borrow_mut().tick();
-        self.idle_requests.set(if has_changed || self.hides_pods.get() { 0 } else { self.idle_requests.get() + 1 });
+        self.idle_requests
+            .set(if has_changed || self.hides_pods.get() {
+                0
+            } else {
+                self.idle_requests.get() + 1
+            });
         assert!(self.idle_requests.get() < 100, "the run does not end");
     }
 
     /// Returns the current objects.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        self.world.borrow().snapshot(RequiredReads { everything: true, ..RequiredReads::default() })
+        self.world.borrow().snapshot(RequiredReads {
+            everything: true,
+            ..RequiredReads::default()
+        })
     }
 
     /// Changes the world in one operation.
     async fn change(&self, apply: impl FnOnce(&mut World, &mut Process) -> Sent) -> Sent {
         let mut sent = Ok(());
-        let apply = || sent = apply(&mut self.world.borrow_mut(), self.process.borrow_mut().as_mut().unwrap());
+        let apply = || {
+            sent = apply(
+                &mut self.world.borrow_mut(),
+                self.process.borrow_mut().as_mut().unwrap(),
+            )
+        };
         match self.operate(apply).await {
             Ok(()) => sent,
             Err(Fault::Refused) => Err(SendError::Refused("forbidden".to_owned())),
@@ -177,7 +208,11 @@ impl ExecutionTarget for FakeCluster {
         let mut snapshot = self.world.borrow().snapshot(reads);
         if self.hides_pods.get() {
             snapshot.pods.clear();
-            snapshot.record_gap(Gap { resource: Resource::Pods, why: "no response".to_owned(), attempted: true });
+            snapshot.record_gap(Gap {
+                resource: Resource::Pods,
+                why: "no response".to_owned(),
+                attempted: true,
+            });
         }
         self.tick();
         Ok(snapshot)
@@ -190,7 +225,9 @@ impl ExecutionTarget for FakeCluster {
         let apply = |world: &mut World, process: &mut Process| {
             world.apply(effect, process)?;
             self.changes.set(self.changes.get() + 1);
-            self.applied_effects.borrow_mut().insert(discriminant(effect));
+            self.applied_effects
+                .borrow_mut()
+                .insert(discriminant(effect));
             if let Effect::Relocate { stage, .. } = effect {
                 self.applied_stages.borrow_mut().insert(discriminant(stage));
             }
@@ -203,18 +240,26 @@ impl ExecutionTarget for FakeCluster {
     }
 
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        if let Some(Effect::Coordinate { waiter, trigger, .. }) = effects.last() {
+        if let Some(Effect::Coordinate {
+            waiter, trigger, ..
+        }) = effects.last()
+        {
             let (world, process) = (self.world.borrow(), self.process.borrow());
             for pod in [&waiter.pod, &trigger.pod] {
                 let is_same = world.ensure_same_member(&process.as_ref().unwrap().plan, pod);
-                is_same.and(world.connect(world::number(&pod.name))).map_err(|error| (effects.len() - 1, error))?;
+                is_same
+                    .and(world.connect(world::number(&pod.name)))
+                    .map_err(|error| (effects.len() - 1, error))?;
             }
         }
         for (index, effect) in effects.iter().enumerate() {
             if let Effect::Coordinate { trigger, .. } = effect {
-                // An operation of its own: the waiter can die with the process. Only the waiter's result counts.
+                // An operation of its own: the waiter can die with the process. Only the waiter's
+                // result counts.
                 let _ = self
-                    .change(|world, _| world.run_script(world::number(&trigger.pod.name), &trigger.operation))
+                    .change(|world, _| {
+                        world.run_script(world::number(&trigger.pod.name), &trigger.operation)
+                    })
                     .await;
             }
             self.send(effect).await.map_err(|error| (index, error))?;
@@ -232,8 +277,17 @@ pub(crate) struct FakeJournal<'d>(pub(crate) &'d FakeCluster);
 
 impl Journal for FakeJournal<'_> {
     async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
-        let entry = |event| JournalEntry { at: Timestamp::UNIX_EPOCH, author: "test".to_owned(), event };
-        let apply = || self.0.entries.borrow_mut().extend(events.into_iter().map(entry));
+        let entry = |event| JournalEntry {
+            at: Timestamp::UNIX_EPOCH,
+            author: "test".to_owned(),
+            event,
+        };
+        let apply = || {
+            self.0
+                .entries
+                .borrow_mut()
+                .extend(events.into_iter().map(entry))
+        };
         self.0.idle_requests.set(0);
         match self.0.operate(apply).await {
             // After a lost response, reading again finds the entry: for the executor it is written.
@@ -251,6 +305,10 @@ impl Journal for FakeJournal<'_> {
     }
 
     async fn confirm_lock(&mut self) -> Result<(), JournalError> {
-        if self.0.is_taken_over.get() { Err(JournalError::TakenOver) } else { Ok(()) }
+        if self.0.is_taken_over.get() {
+            Err(JournalError::TakenOver)
+        } else {
+            Ok(())
+        }
     }
 }

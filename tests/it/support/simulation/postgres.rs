@@ -1,4 +1,5 @@
-//! PostgreSQL with asynchronous replication through slots, the results of the engine's scripts, and a client that writes.
+//! PostgreSQL with asynchronous replication through slots, the results of the engine's scripts, and
+//! a client that writes.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,8 @@ pub(crate) struct Writer {
     pub(super) acknowledged: Vec<u32>,
     /// The writes that only the primary had when it failed.
     pub(super) announced_loss: Vec<u32>,
-    /// Whether a person has started a second primary. The writer then stops, and only volumes are checked.
+    /// Whether a person has started a second primary. The writer then stops, and only volumes are
+    /// checked.
     pub(super) has_manual_split_brain: bool,
     /// The first safety property that did not hold.
     pub(crate) violation: Option<&'static str>,
@@ -52,11 +54,18 @@ pub(super) const TWO_PRIMARIES: &str = "two members accept writes";
 
 impl World {
     pub(super) fn data(&self, member: u32) -> &Data {
-        self.volumes[&self.claims[&member].volume.unwrap()].data.as_ref().unwrap()
+        self.volumes[&self.claims[&member].volume.unwrap()]
+            .data
+            .as_ref()
+            .unwrap()
     }
 
     fn directory(&mut self, member: u32) -> &mut Option<Data> {
-        &mut self.volumes.get_mut(&self.claims[&member].volume.unwrap()).unwrap().data
+        &mut self
+            .volumes
+            .get_mut(&self.claims[&member].volume.unwrap())
+            .unwrap()
+            .data
     }
 
     pub(super) fn data_mut(&mut self, member: u32) -> &mut Data {
@@ -65,7 +74,10 @@ impl World {
 
     /// The server of a member, if it responds.
     pub(super) fn server(&self, member: u32) -> Option<Server> {
-        self.pods.get(&member)?.server.filter(|server| !server.is_frozen)
+        self.pods
+            .get(&member)?
+            .server
+            .filter(|server| !server.is_frozen)
     }
 
     pub(super) fn server_mut(&mut self, member: u32) -> &mut Server {
@@ -74,7 +86,10 @@ impl World {
 
     pub(super) fn members(&self, matches: impl Fn(Server) -> bool) -> Vec<u32> {
         let matches = |server: Server| !server.is_frozen && matches(server);
-        self.pods.iter().filter_map(|(member, pod)| pod.server.is_some_and(matches).then_some(*member)).collect()
+        self.pods
+            .iter()
+            .filter_map(|(member, pod)| pod.server.is_some_and(matches).then_some(*member))
+            .collect()
     }
 
     pub(super) fn writable(&self) -> Vec<u32> {
@@ -93,37 +108,67 @@ impl World {
                     self.data_mut(primary).slots.insert(member);
                     self.clone_from_primary(member, primary);
                 }
-                None if self.writer.acknowledged.is_empty() => *self.directory(member) = Some(Data::default()),
+                None if self.writer.acknowledged.is_empty() => {
+                    *self.directory(member) = Some(Data::default())
+                }
                 None => return,
             }
         }
-        let Data { has_standby_signal: is_standby, settings, .. } = *self.data(member);
-        self.pod(member).server = Some(Server { started: self.next_id(), is_standby, settings, ..Server::default() });
+        let Data {
+            has_standby_signal: is_standby,
+            settings,
+            ..
+        } = *self.data(member);
+        self.pod(member).server = Some(Server {
+            started: self.next_id(),
+            is_standby,
+            settings,
+            ..Server::default()
+        });
     }
 
     pub(super) fn clone_from_primary(&mut self, member: u32, primary: u32) {
         let Data { wal, timeline, .. } = self.data(primary).clone();
-        let settings = Settings { upstream: Some(primary), is_read_only: false };
-        *self.directory(member) = Some(Data { wal, timeline, has_standby_signal: true, settings, ..Data::default() });
+        let settings = Settings {
+            upstream: Some(primary),
+            is_read_only: false,
+        };
+        *self.directory(member) = Some(Data {
+            wal,
+            timeline,
+            has_standby_signal: true,
+            settings,
+            ..Data::default()
+        });
     }
 
     /// A server that responds sends all WAL first.
     pub(super) fn shut_down(&mut self, member: u32) {
         if self.server(member).is_some() {
-            self.standbys_of(member).into_iter().for_each(|standby| self.receive_wal(standby));
+            self.standbys_of(member)
+                .into_iter()
+                .for_each(|standby| self.receive_wal(standby));
         }
         self.pod(member).server = None;
     }
 
     fn replicate(&mut self) {
-        self.members(|server| server.is_standby).into_iter().for_each(|standby| self.receive_wal(standby));
+        self.members(|server| server.is_standby)
+            .into_iter()
+            .for_each(|standby| self.receive_wal(standby));
     }
 
     fn receive_wal(&mut self, member: u32) {
-        let upstream = self.server_mut(member).settings.upstream.filter(|upstream| self.server(*upstream).is_some());
+        let upstream = self
+            .server_mut(member)
+            .settings
+            .upstream
+            .filter(|upstream| self.server(*upstream).is_some());
         let upstream = upstream.filter(|upstream| {
             let (own, source) = (self.data(member), self.data(*upstream));
-            source.slots.contains(&member) && source.timeline >= own.timeline && source.wal.starts_with(&own.wal)
+            source.slots.contains(&member)
+                && source.timeline >= own.timeline
+                && source.wal.starts_with(&own.wal)
         });
         self.server_mut(member).streams_from = upstream;
         if let Some(source) = upstream.map(|upstream| self.data(upstream)) {
@@ -133,18 +178,31 @@ impl World {
         }
     }
 
-    /// Checks the safety properties, replicates, and writes once. Standbys receive the write with the next tick.
+    /// Checks the safety properties, replicates, and writes once. Standbys receive the write with
+    /// the next tick.
     pub(super) fn replicate_and_write(&mut self) {
-        let writable = if self.writer.has_manual_split_brain { Vec::new() } else { self.writable() };
+        let writable = if self.writer.has_manual_split_brain {
+            Vec::new()
+        } else {
+            self.writable()
+        };
         let is_complete = |data: &Data| data.wal.starts_with(&self.writer.acknowledged);
         // The volume of a terminating PVC is deleted as soon as its pod stops.
-        let kept =
-            self.volumes.iter().filter(|(id, volume)| volume.has_retain_policy || self.uses(volume.claim.0, **id));
-        let is_stored = kept.filter_map(|(_, volume)| volume.data.as_ref()).any(is_complete);
-        let has_stale_primary = writable.iter().any(|primary| !is_complete(self.data(*primary)));
+        let kept = self
+            .volumes
+            .iter()
+            .filter(|(id, volume)| volume.has_retain_policy || self.uses(volume.claim.0, **id));
+        let is_stored = kept
+            .filter_map(|(_, volume)| volume.data.as_ref())
+            .any(is_complete);
+        let has_stale_primary = writable
+            .iter()
+            .any(|primary| !is_complete(self.data(*primary)));
         self.replicate();
         let violation = match writable[..] {
-            _ if !is_stored && !self.writer.acknowledged.is_empty() => "no volume has the newest data",
+            _ if !is_stored && !self.writer.acknowledged.is_empty() => {
+                "no volume has the newest data"
+            }
             [] => return,
             [_, _, ..] => TWO_PRIMARIES,
             [_] if has_stale_primary => "the primary lacks an acknowledged write",
@@ -163,8 +221,14 @@ impl World {
         data.timeline += 1;
         let (wal, settings) = (data.wal.clone(), data.settings);
         let server = self.server_mut(member);
-        *server = Server { started: server.started, settings, ..Server::default() };
-        self.writer.acknowledged.retain(|id| !self.writer.announced_loss.contains(id) || wal.contains(id));
+        *server = Server {
+            started: server.started,
+            settings,
+            ..Server::default()
+        };
+        self.writer
+            .acknowledged
+            .retain(|id| !self.writer.announced_loss.contains(id) || wal.contains(id));
     }
 
     pub(super) fn reload(&mut self, member: u32) {
@@ -172,7 +236,9 @@ impl World {
     }
 
     pub(super) fn connect(&self, member: u32) -> Result<Server, SendError> {
-        self.server(member).ok_or_else(|| SendError::RetryLater(format!("db-{member} does not accept connections")))
+        self.server(member).ok_or_else(|| {
+            SendError::RetryLater(format!("db-{member} does not accept connections"))
+        })
     }
 
     /// Applies the result of a script. `tests/scripts` runs the scripts themselves.
@@ -181,26 +247,36 @@ impl World {
         let arguments = &operation.arguments;
         let name = operation.name.strip_prefix("postgres.").unwrap();
         match name {
-            "create-slots" | "drop-slots" => self.change_slots(member, &arguments.join(" "), name == "create-slots"),
+            "create-slots" | "drop-slots" => {
+                self.change_slots(member, &arguments.join(" "), name == "create-slots")
+            }
             "configure-standby" => {
-                self.connect(number(&arguments[0])).map(drop).or_else(|_| refuse("the connection test failed"))?;
+                self.connect(number(&arguments[0]))
+                    .map(drop)
+                    .or_else(|_| refuse("the connection test failed"))?;
                 let data = self.data_mut(member);
                 data.saved_settings.get_or_insert(data.settings);
-                data.settings =
-                    Settings { upstream: Some(number(&arguments[0])), is_read_only: arguments[4] == "fast" };
+                data.settings = Settings {
+                    upstream: Some(number(&arguments[0])),
+                    is_read_only: arguments[4] == "fast",
+                };
                 data.has_standby_signal = true;
             }
             "restore-primary" => {
                 let data = self.data_mut(member);
-                (data.settings, data.has_standby_signal) = (data.saved_settings.take().unwrap_or(data.settings), false);
+                (data.settings, data.has_standby_signal) =
+                    (data.saved_settings.take().unwrap_or(data.settings), false);
                 self.reload(member);
                 if server.is_standby {
                     self.shut_down(member);
                     return retry("restarting as the primary");
                 }
             }
-            "stop" | "stop-on-request" | "wait-for-standby" | "cancel-promotion" if server.is_standby => {}
-            "stop" | "stop-on-request" if self.data(member).has_standby_signal => self.shut_down(member),
+            "stop" | "stop-on-request" | "wait-for-standby" | "cancel-promotion"
+                if server.is_standby => {}
+            "stop" | "stop-on-request" if self.data(member).has_standby_signal => {
+                self.shut_down(member)
+            }
             "stop" | "stop-on-request" => return refuse("standby.signal is missing"),
             "cancel-promotion" => return refuse("it is already the primary"),
             "wait-for-standby" => {
@@ -209,8 +285,13 @@ impl World {
                 return refuse("the old primary restarted as a second primary");
             }
             "promote" | "promote-at-wal-end" if server.is_standby => {
-                // A standby that still has a connection to a stopped server has just received its shutdown checkpoint.
-                if name != "promote" && server.streams_from.is_none_or(|old| self.server(old).is_some()) {
+                // A standby that still has a connection to a stopped server has just received its
+                // shutdown checkpoint.
+                if name != "promote"
+                    && server
+                        .streams_from
+                        .is_none_or(|old| self.server(old).is_some())
+                {
                     return refuse("the shutdown checkpoint was not replayed");
                 }
                 self.promote(member);
@@ -224,13 +305,18 @@ impl World {
                 (data.settings.is_read_only, data.saved_settings) = (false, None);
                 self.reload(member);
                 self.change_slots(member, &arguments.join(" "), false);
-                if arguments.iter().any(|slot| self.data(member).slots.contains(&number(slot))) {
+                if arguments
+                    .iter()
+                    .any(|slot| self.data(member).slots.contains(&number(slot)))
+                {
                     return retry("a slot is still active");
                 }
             }
-            "verify-write" if !self.writable().iter().any(|one| self.routes_to(*one)) => return retry("read-only"),
-            "promote" | "promote-at-wal-end" | "verify-write" | "conninfo" | "show-conninfo" | "disconnect-clients" => {
+            "verify-write" if !self.writable().iter().any(|one| self.routes_to(*one)) => {
+                return retry("read-only");
             }
+            "promote" | "promote-at-wal-end" | "verify-write" | "conninfo" | "show-conninfo"
+            | "disconnect-clients" => {}
             other => panic!("{other} is not simulated"),
         }
         Ok(())
@@ -248,14 +334,20 @@ impl World {
     }
 
     pub(super) fn has_inactive_slot(&self) -> bool {
-        self.members(|_| true).into_iter().any(|member| self.data(member).slots.len() > self.standbys_of(member).len())
+        self.members(|_| true)
+            .into_iter()
+            .any(|member| self.data(member).slots.len() > self.standbys_of(member).len())
     }
 
     pub(super) fn describe_role(&self, member: u32) -> &'static str {
-        let Some(server) = self.server(member) else { return "down" };
+        let Some(server) = self.server(member) else {
+            return "down";
+        };
         let data = self.data(member);
         match server.streams_from {
-            _ if data.has_standby_signal != server.is_standby || data.settings.is_read_only => "misconfigured",
+            _ if data.has_standby_signal != server.is_standby || data.settings.is_read_only => {
+                "misconfigured"
+            }
             _ if !server.is_standby => "primary",
             Some(upstream) if self.writable() == [upstream] => "replica",
             _ => "disconnected",
@@ -264,21 +356,33 @@ impl World {
 
     /// The output of `probe.sql`. Text is several times faster than `json!` in a debug build.
     pub(super) fn probe(&self, member: u32) -> Option<String> {
-        let Server { started, is_standby, streams_from, settings, .. } = self.server(member)?;
+        let Server {
+            started,
+            is_standby,
+            streams_from,
+            settings,
+            ..
+        } = self.server(member)?;
         let read_only = if settings.is_read_only { "on" } else { "off" };
         let (data, standbys) = (self.data(member), self.standbys_of(member));
         let (timeline, end) = (data.timeline + 1, data.wal.len());
         let slots = data.slots.iter().map(|slot| {
-            format!(r#"{{"slot_name":"db_{slot}","slot_type":"physical","active":{}}}"#, standbys.contains(slot))
+            format!(
+                r#"{{"slot_name":"db_{slot}","slot_type":"physical","active":{}}}"#,
+                standbys.contains(slot)
+            )
         });
-        let rows =
-            standbys.iter().map(|standby| format!(r#"{{"application_name":"db-{standby}","state":"streaming"}}"#));
+        let rows = standbys
+            .iter()
+            .map(|standby| format!(r#"{{"application_name":"db-{standby}","state":"streaming"}}"#));
         let [slots, rows] = [slots.collect::<Vec<_>>(), rows.collect()].map(|list| list.join(","));
         let receiver = streams_from.map_or("null".to_owned(), |upstream| {
             format!(r#"{{"status":"streaming","slot_name":"db_{member}","sender_host":"db-{upstream}.db"}}"#)
         });
         let position = if is_standby {
-            format!(r#""replay_lsn":"0/{end:X}80","replay_paused":false,"recovery_timeline":{timeline}"#)
+            format!(
+                r#""replay_lsn":"0/{end:X}80","replay_paused":false,"recovery_timeline":{timeline}"#
+            )
         } else {
             format!(r#""current_lsn":"0/{end:X}80","wal_file":"{timeline:08X}0000000000000000""#)
         };

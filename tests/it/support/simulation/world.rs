@@ -90,14 +90,23 @@ pub(crate) struct World {
 
 impl World {
     pub(super) fn generic(replicas: u32) -> Self {
-        let mut world = Self { replicas, ..Self::default() };
+        let mut world = Self {
+            replicas,
+            ..Self::default()
+        };
         world.settle();
         world
     }
 
     /// Three members on three of four nodes. db-0 is the primary.
     pub(crate) fn postgres(routing: Routing, has_network_volumes: bool) -> Self {
-        let mut world = Self { shows_database: true, replicas: 3, routing, has_network_volumes, ..Self::default() };
+        let mut world = Self {
+            shows_database: true,
+            replicas: 3,
+            routing,
+            has_network_volumes,
+            ..Self::default()
+        };
         world.settle();
         world.route_to(0);
         world
@@ -113,7 +122,9 @@ impl World {
     }
 
     pub(super) fn address(&self, member: u32) -> Option<String> {
-        self.pods.get(&member).map(|pod| format!("10.0.{}.{}", pod.uid / 256, pod.uid % 256))
+        self.pods
+            .get(&member)
+            .map(|pod| format!("10.0.{}.{}", pod.uid / 256, pod.uid % 256))
     }
 
     pub(super) fn route_to(&mut self, member: u32) {
@@ -121,7 +132,14 @@ impl World {
             Routing::Selector => self.service_target = Some(format!("db-{member}")),
             Routing::Endpoint => self.service_target = self.address(member),
             Routing::Label => self.pods.iter_mut().for_each(|(ordinal, pod)| {
-                pod.role_label = Some(if *ordinal == member { "primary" } else { "replica" }.to_owned());
+                pod.role_label = Some(
+                    if *ordinal == member {
+                        "primary"
+                    } else {
+                        "replica"
+                    }
+                    .to_owned(),
+                );
             }),
         }
     }
@@ -145,8 +163,11 @@ impl World {
         if fenced {
             volume.fence_label.get_or_insert(volume.has_retain_policy);
             (volume.has_retain_policy, volume.claim.1) = (true, Some(FENCED));
-        } else if let Some((policy, claim)) = volume.fence_label.zip(self.claims.get(&volume.claim.0)) {
-            (volume.has_retain_policy, volume.claim.1, volume.fence_label) = (policy, Some(claim.uid), None);
+        } else if let Some((policy, claim)) =
+            volume.fence_label.zip(self.claims.get(&volume.claim.0))
+        {
+            (volume.has_retain_policy, volume.claim.1, volume.fence_label) =
+                (policy, Some(claim.uid), None);
         }
     }
 
@@ -155,12 +176,24 @@ impl World {
         while self.tick() {}
     }
 
-    /// Advances every object by one state, so that reads see the states in between. Returns whether any has changed.
+    /// Advances every object by one state, so that reads see the states in between. Returns whether
+    /// any has changed.
     pub(super) fn tick(&mut self) -> bool {
-        let objects = |world: &Self| (world.pods.clone(), world.claims.clone(), world.volumes.len());
+        let objects = |world: &Self| {
+            (
+                world.pods.clone(),
+                world.claims.clone(),
+                world.volumes.len(),
+            )
+        };
         let before = objects(self);
         self.reconcile_volumes();
-        let end = self.pods.keys().last().map_or(0, |last| last + 1).max(self.replicas);
+        let end = self
+            .pods
+            .keys()
+            .last()
+            .map_or(0, |last| last + 1)
+            .max(self.replicas);
         (0..end).for_each(|member| self.reconcile_pod(member));
         self.replicate_and_write();
         before != objects(self)
@@ -171,12 +204,21 @@ impl World {
         if let Some((&id, _)) = self.volumes.iter().find(|(_, volume)| is_reclaimed(volume)) {
             self.volumes.remove(&id);
         }
-        let is_mounted =
-            |key| self.mounted_claim == Some(key) || self.pods.get(&key).is_some_and(|pod| pod.node.is_some());
-        self.claims.retain(|key, claim| !claim.is_terminating || is_mounted(*key));
-        for (id, volume) in self.volumes.iter_mut().filter(|(_, volume)| volume.claim.1.is_none()) {
-            if let Some(claim) =
-                self.claims.get_mut(&volume.claim.0).filter(|claim| claim.volume.is_none_or(|own| own == *id))
+        let is_mounted = |key| {
+            self.mounted_claim == Some(key)
+                || self.pods.get(&key).is_some_and(|pod| pod.node.is_some())
+        };
+        self.claims
+            .retain(|key, claim| !claim.is_terminating || is_mounted(*key));
+        for (id, volume) in self
+            .volumes
+            .iter_mut()
+            .filter(|(_, volume)| volume.claim.1.is_none())
+        {
+            if let Some(claim) = self
+                .claims
+                .get_mut(&volume.claim.0)
+                .filter(|claim| claim.volume.is_none_or(|own| own == *id))
             {
                 (claim.volume, volume.claim.1) = (Some(*id), Some(claim.uid));
             }
@@ -187,13 +229,21 @@ impl World {
         let Some(pod) = self.pods.get(&member) else {
             if member < self.replicas {
                 let uid = self.next_id();
-                self.pods.insert(member, Pod { uid, ..Pod::default() });
+                self.pods.insert(
+                    member,
+                    Pod {
+                        uid,
+                        ..Pod::default()
+                    },
+                );
             }
             return;
         };
         let node = pod.node.map(|node| &self.nodes[node as usize]);
         let is_down = node.is_some_and(|node| node.is_down);
-        if node.is_some_and(|node| node.taints.contains(OUT_OF_SERVICE_TAINT)) || pod.is_terminating && !is_down {
+        if node.is_some_and(|node| node.taints.contains(OUT_OF_SERVICE_TAINT))
+            || pod.is_terminating && !is_down
+        {
             self.shut_down(member);
             self.pods.remove(&member);
         } else if member >= self.replicas {
@@ -209,20 +259,40 @@ impl World {
 
     pub(super) fn create_claim(&mut self, key: u32, volume: Option<u32>) {
         let uid = self.next_id();
-        self.claims.insert(key, Claim { uid, volume, is_terminating: false });
+        self.claims.insert(
+            key,
+            Claim {
+                uid,
+                volume,
+                is_terminating: false,
+            },
+        );
     }
 
     fn schedule(&mut self, member: u32) {
-        let Claim { uid, volume, is_terminating } = self.claims[&member];
+        let Claim {
+            uid,
+            volume,
+            is_terminating,
+        } = self.claims[&member];
         let volume = volume.map(|id| &self.volumes[&id]);
         if is_terminating || volume.is_some_and(|volume| volume.claim.1 != Some(uid)) {
             return;
         }
         let pinned_to = volume.and_then(|volume| volume.pinned_to);
-        let fits =
-            |node: &u32| self.nodes[*node as usize] == Node::default() && pinned_to.is_none_or(|only| only == *node);
-        let load = |node: &u32| self.pods.values().filter(|pod| pod.node == Some(*node)).count();
-        let Some(node) = (0..4).filter(fits).min_by_key(load) else { return };
+        let fits = |node: &u32| {
+            self.nodes[*node as usize] == Node::default()
+                && pinned_to.is_none_or(|only| only == *node)
+        };
+        let load = |node: &u32| {
+            self.pods
+                .values()
+                .filter(|pod| pod.node == Some(*node))
+                .count()
+        };
+        let Some(node) = (0..4).filter(fits).min_by_key(load) else {
+            return;
+        };
         if volume.is_none() {
             self.provision(member, node);
         }
@@ -233,35 +303,73 @@ impl World {
         let (id, pinned_to) = (self.next_id(), (!self.has_network_volumes).then_some(node));
         let claim = self.claims.get_mut(&key).unwrap();
         claim.volume = Some(id);
-        self.volumes.insert(id, Volume { pinned_to, claim: (key, Some(claim.uid)), ..Volume::default() });
+        self.volumes.insert(
+            id,
+            Volume {
+                pinned_to,
+                claim: (key, Some(claim.uid)),
+                ..Volume::default()
+            },
+        );
     }
 
     /// Describes the members, and everything that a run may leave behind.
     pub(crate) fn summary(&self) -> String {
         let members = self.pods.iter().map(|(member, pod)| {
-            let node = pod.node.filter(|node| node != member).map(|node| format!(" on node-{node}"));
-            let clients = if self.routes_to(*member) { " with clients" } else { "" };
-            format!("{}{clients}{}", self.describe_role(*member), node.unwrap_or_default())
+            let node = pod
+                .node
+                .filter(|node| node != member)
+                .map(|node| format!(" on node-{node}"));
+            let clients = if self.routes_to(*member) {
+                " with clients"
+            } else {
+                ""
+            };
+            format!(
+                "{}{clients}{}",
+                self.describe_role(*member),
+                node.unwrap_or_default()
+            )
         });
         let leftovers = [
             (self.nodes.iter().any(|node| node.is_cordoned), "cordon"),
-            (self.nodes.iter().any(|node| !node.taints.is_empty()), "taint"),
-            (self.volumes.values().any(|volume| volume.fence_label.is_some()), "fence"),
+            (
+                self.nodes.iter().any(|node| !node.taints.is_empty()),
+                "taint",
+            ),
+            (
+                self.volumes
+                    .values()
+                    .any(|volume| volume.fence_label.is_some()),
+                "fence",
+            ),
             (self.mounted_claim.is_some(), "helper pod"),
             (self.claims.len() > self.pods.len(), "orphaned PVC"),
-            (self.volumes.values().any(|volume| volume.retained_for.is_some()), "retained PV"),
             (
-                self.volumes.values().any(|volume| volume.has_retain_policy && volume.retained_for.is_none()),
+                self.volumes
+                    .values()
+                    .any(|volume| volume.retained_for.is_some()),
+                "retained PV",
+            ),
+            (
+                self.volumes
+                    .values()
+                    .any(|volume| volume.has_retain_policy && volume.retained_for.is_none()),
                 "Retain policy",
             ),
             (self.has_inactive_slot(), "inactive slot"),
         ];
-        let leftovers = leftovers.iter().filter(|(exists, _)| *exists).map(|(_, name)| (*name).to_owned());
+        let leftovers = leftovers
+            .iter()
+            .filter(|(exists, _)| *exists)
+            .map(|(_, name)| (*name).to_owned());
         members.chain(leftovers).collect::<Vec<_>>().join(", ")
     }
 }
 
 /// The number in a name or UID: `db-1`, `db-1.db.shop.svc`, `db_1`, `node-1`.
 pub(super) fn number(name: &str) -> u32 {
-    name.split(|c: char| !c.is_ascii_digit()).find_map(|digits| digits.parse().ok()).unwrap()
+    name.split(|c: char| !c.is_ascii_digit())
+        .find_map(|digits| digits.parse().ok())
+        .unwrap()
 }

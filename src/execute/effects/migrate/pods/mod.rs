@@ -1,11 +1,14 @@
-//! The two copy pods. They are made from the pod template: its image is on the node already, and the scheduler checks that the member
-//! fits on the target node. The parts of the template stay JSON, so that the scheduler also gets the rules of newer Kubernetes versions.
+//! The two copy pods. They are made from the pod template: its image is on the node already, and
+//! the scheduler checks that the member fits on the target node. The parts of the template stay
+//! JSON, so that the scheduler also gets the rules of newer Kubernetes versions.
 
 use serde_json::{Map, Value, json};
 
 use super::nodes::toleration;
 use crate::analyze::POD_NAME_LABEL;
-use crate::execute::effects::pod_template::{self, COMMON_FIELDS, SCHEDULING_FIELDS, security_context};
+use crate::execute::effects::pod_template::{
+    self, COMMON_FIELDS, SCHEDULING_FIELDS, security_context,
+};
 use crate::execute::effects::{elements, pick};
 use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
@@ -17,8 +20,16 @@ pub(super) const WORK_DIR: &str = "/kubectl-stateful/work";
 /// The directory with the volumes, each mounted under the name of its volumeClaimTemplate.
 pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
 
-/// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security Standard `baseline` allows all of them.
-const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
+/// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security
+/// Standard `baseline` allows all of them.
+const CAPABILITIES: &[&str] = &[
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "MKNOD",
+    "SETFCAP",
+];
 
 /// Idles until SIGTERM: the mover is started with exec.
 const IDLE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; read -r line"];
@@ -33,7 +44,8 @@ pub(super) enum Side {
     Reader,
     /// Writes the new volumes, and reserves capacity for the member on the target node.
     Writer,
-    /// Keeps the member off all nodes: the scheduler also respects the anti-affinity of running pods.
+    /// Keeps the member off all nodes: the scheduler also respects the anti-affinity of running
+    /// pods.
     Gate,
 }
 
@@ -48,25 +60,39 @@ impl Side {
     }
 }
 
-/// How the reader avoids that the kubelet gives the files of the running member another `SELinux` label.
+/// How the reader avoids that the kubelet gives the files of the running member another `SELinux`
+/// label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Relabelling {
     /// The member does not run, or has no `SELinux` level of its own.
     Harmless,
     /// The reader gets the level of the member: `s0:c12,c34`.
     ToLevel(String),
-    /// The level is unknown. A read-only volume source is never relabelled, but not every CSI driver can add such a mount.
+    /// The level is unknown. A read-only volume source is never relabelled, but not every CSI
+    /// driver can add such a mount.
     Forbidden,
 }
 
 impl Relabelling {
-    /// Decides by the security context of the member's process: `system_u:system_r:container_t:s0:c12,c34`.
+    /// Decides by the security context of the member's process:
+    /// `system_u:system_r:container_t:s0:c12,c34`.
     pub(super) fn of_context(context: &str) -> Self {
-        let Some(level) = context.trim_end_matches(['\0', '\n']).splitn(4, ':').nth(3) else { return Self::Harmless };
-        let is_category = |word: &str| word.strip_prefix('c').is_some_and(|number| number.parse::<u16>().is_ok());
-        let is_valid =
-            level == "s0" || level.strip_prefix("s0:").is_some_and(|categories| categories.split(',').all(is_category));
-        if is_valid { Self::ToLevel(level.to_owned()) } else { Self::Forbidden }
+        let Some(level) = context.trim_end_matches(['\0', '\n']).splitn(4, ':').nth(3) else {
+            return Self::Harmless;
+        };
+        let is_category = |word: &str| {
+            word.strip_prefix('c')
+                .is_some_and(|number| number.parse::<u16>().is_ok())
+        };
+        let is_valid = level == "s0"
+            || level
+                .strip_prefix("s0:")
+                .is_some_and(|categories| categories.split(',').all(is_category));
+        if is_valid {
+            Self::ToLevel(level.to_owned())
+        } else {
+            Self::Forbidden
+        }
     }
 }
 
@@ -74,7 +100,8 @@ impl Relabelling {
 pub(super) struct Blueprint<'a> {
     /// The StatefulSet as the server returns it.
     pub(super) set: &'a Value,
-    /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and default resources, and may forbid host ports.
+    /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and
+    /// default resources, and may forbid host ports.
     pub(super) member: Option<&'a Value>,
     pub(super) relocation: &'a Relocation,
     pub(super) run: &'a RunId,
@@ -84,7 +111,12 @@ pub(super) struct Blueprint<'a> {
 impl Blueprint<'_> {
     /// Makes the manifest of one of the two pods.
     pub(super) fn manifest(&self, side: Side) -> Result<Value, String> {
-        let Self { set, relocation, run, .. } = self;
+        let Self {
+            set,
+            relocation,
+            run,
+            ..
+        } = self;
         let template = &set["spec"]["template"]["spec"];
         let database = pod_template::container(template, relocation.container.as_str())?;
         let (mut pod_context, context) = security_contexts(template, database, side);
@@ -142,7 +174,8 @@ impl Blueprint<'_> {
 
     /// The requests and limits of the database container, which its namespace has admitted.
     pub(super) fn member_resources(&self) -> Result<Value, String> {
-        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        let database =
+            pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
         Ok(json!(pick(&database["resources"], &["requests", "limits"])))
     }
 
@@ -150,7 +183,10 @@ impl Blueprint<'_> {
     fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
         let claims = self.relocation.claims.iter().filter(|_| side != Side::Gate).map(|one| {
             let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
-            let source = json!({"claimName": claim, "readOnly": self.relabelling == Relabelling::Forbidden});
+            let source = json!({
+                "claimName": claim,
+                "readOnly": self.relabelling == Relabelling::Forbidden,
+            });
             let path = format!("{VOLUMES_DIR}/{}", one.template);
             (
                 json!({"name": one.template, "persistentVolumeClaim": source}),
@@ -164,22 +200,35 @@ impl Blueprint<'_> {
         claims.chain([work]).unzip()
     }
 
-    /// With a memory limit, reading the volume evicts only the reader's own page cache, not that of the member. The limits of the member
-    /// are known to satisfy quotas and `LimitRanges`.
+    /// With a memory limit, reading the volume evicts only the reader's own page cache, not that of
+    /// the member. The limits of the member are known to satisfy quotas and `LimitRanges`.
     fn reader_spec(&self, mut container: Value) -> Result<Map<String, Value>, String> {
-        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        let database =
+            pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
         let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
         // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
-        let needed = (1 << 30) + self.relocation.claims.iter().map(|one| one.bytes >> 11).max().unwrap_or_default();
+        let needed = (1 << 30)
+            + self
+                .relocation
+                .claims
+                .iter()
+                .map(|one| one.bytes >> 11)
+                .max()
+                .unwrap_or_default();
         let memory = database["resources"]["limits"]["memory"]
             .as_str()
             .and_then(parse_bytes)
             .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
         limits.insert("memory".to_owned(), json!(memory.to_string()));
-        container["resources"] =
-            json!({"requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()}, "limits": limits});
+        container["resources"] = json!({
+            "requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()},
+            "limits": limits,
+        });
         Ok(Map::from_iter([
-            ("nodeName".to_owned(), json!(self.relocation.source.node.name)),
+            (
+                "nodeName".to_owned(),
+                json!(self.relocation.source.node.name),
+            ),
             ("tolerations".to_owned(), json!([{"operator": "Exists"}])),
             ("containers".to_owned(), json!([container])),
         ]))
@@ -189,23 +238,30 @@ impl Blueprint<'_> {
         let mut spec = self.reader_spec(container)?;
         let member = json!({"matchLabels": {POD_NAME_LABEL: self.relocation.member}});
         let terms = json!([{"topologyKey": "kubernetes.io/os", "labelSelector": member}]);
-        let affinity = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
+        let affinity =
+            json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
         spec.insert("affinity".to_owned(), affinity);
         Ok(spec)
     }
 
-    /// The writer has the scheduling rules of the member, and an idle container for each of its containers that needs resources or ports.
+    /// The writer has the scheduling rules of the member, and an idle container for each of its
+    /// containers that needs resources or ports.
     fn writer_spec(&self, idle: &Value) -> Result<Map<String, Value>, String> {
         let member = self.member_spec();
         let mut spec = pick(&self.set["spec"]["template"]["spec"], SCHEDULING_FIELDS);
         spec.extend(pick(member, &["resources"]));
         let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
-        *tolerations = elements(tolerations).cloned().chain([toleration(&self.run.relocation_taint())]).collect();
+        *tolerations = elements(tolerations)
+            .cloned()
+            .chain([toleration(&self.run.relocation_taint())])
+            .collect();
         pin_to_node(&mut spec, &self.relocation.target.node.name);
         ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
         // The member itself holds its capacity on this node.
         if self.relocation.is_in_place() {
-            spec.retain(|field, _| !["resources", "topologySpreadConstraints"].contains(&field.as_str()));
+            spec.retain(|field, _| {
+                !["resources", "topologySpreadConstraints"].contains(&field.as_str())
+            });
             spec.extend(self.reader_spec(idle.clone())?.remove_entry("containers"));
             return Ok(spec);
         }
@@ -215,16 +271,27 @@ impl Blueprint<'_> {
             let mut container = idle.clone();
             container["name"] = original["name"].clone();
             container["resources"] = json!(pick(&original["resources"], &["requests", "limits"]));
-            container["ports"] =
-                ports.map(|port| json!(pick(port, &["containerPort", "hostIP", "hostPort", "protocol"]))).collect();
+            container["ports"] = ports
+                .map(|port| {
+                    json!(pick(
+                        port,
+                        &["containerPort", "hostIP", "hostPort", "protocol"]
+                    ))
+                })
+                .collect();
             container
         };
-        let needs_capacity = |container: &Value| container["resources"] != json!({}) || container["ports"] != json!([]);
+        let needs_capacity = |container: &Value| {
+            container["resources"] != json!({}) || container["ports"] != json!([])
+        };
         let database = pod_template::container(member, self.relocation.container.as_str())?;
         let (sidecars, init): (Vec<_>, Vec<_>) =
             elements(&member["initContainers"]).partition(|one| one["restartPolicy"] == "Always");
-        let others = elements(&member["containers"]).filter(|one| one["name"] != database["name"]).chain(sidecars);
-        let containers = std::iter::once(stand_in(database)).chain(others.map(stand_in).filter(needs_capacity));
+        let others = elements(&member["containers"])
+            .filter(|one| one["name"] != database["name"])
+            .chain(sidecars);
+        let containers =
+            std::iter::once(stand_in(database)).chain(others.map(stand_in).filter(needs_capacity));
         spec.insert("containers".to_owned(), containers.collect());
         let exits = |mut container: Value| {
             container["command"] = json!(["sh", "-c", ":"]);
@@ -232,7 +299,11 @@ impl Blueprint<'_> {
         };
         spec.insert(
             "initContainers".to_owned(),
-            init.into_iter().map(stand_in).filter(needs_capacity).map(exits).collect(),
+            init.into_iter()
+                .map(stand_in)
+                .filter(needs_capacity)
+                .map(exits)
+                .collect(),
         );
         Ok(spec)
     }
@@ -241,20 +312,33 @@ impl Blueprint<'_> {
 /// The member still runs while the writer is scheduled, and must not keep it out of its own zone.
 fn ignore_in_anti_affinity(spec: &mut Map<String, Value>, member: &str) {
     let path = "/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
-    let terms = spec.get_mut("affinity").and_then(|affinity| affinity.pointer_mut(path)?.as_array_mut());
-    for selector in terms.into_iter().flatten().filter_map(|term| term.get_mut("labelSelector")) {
+    let terms = spec
+        .get_mut("affinity")
+        .and_then(|affinity| affinity.pointer_mut(path)?.as_array_mut());
+    for selector in terms
+        .into_iter()
+        .flatten()
+        .filter_map(|term| term.get_mut("labelSelector"))
+    {
         let other_pods = json!({"key": POD_NAME_LABEL, "operator": "NotIn", "values": [member]});
-        selector["matchExpressions"] = elements(&selector["matchExpressions"]).cloned().chain([other_pods]).collect();
+        selector["matchExpressions"] = elements(&selector["matchExpressions"])
+            .cloned()
+            .chain([other_pods])
+            .collect();
     }
 }
 
-/// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would not do: no volume is provisioned for a
-/// pod that bypasses the scheduler.
+/// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would
+/// not do: no volume is provisioned for a pod that bypasses the scheduler.
 fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
     let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
     let path = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
-    if let Some(terms) = affinity.pointer_mut(path).and_then(Value::as_array_mut).filter(|terms| !terms.is_empty()) {
+    if let Some(terms) = affinity
+        .pointer_mut(path)
+        .and_then(Value::as_array_mut)
+        .filter(|terms| !terms.is_empty())
+    {
         for term in terms {
             match term.get_mut("matchFields").and_then(Value::as_array_mut) {
                 Some(fields) => fields.push(requirement.clone()),
@@ -267,19 +351,28 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
         json!({"nodeSelectorTerms": [{"matchFields": [requirement]}]});
 }
 
-/// The security contexts of pod and container: root with the capabilities for copying, or the user of the member if the template requires
-/// `runAsNonRoot`. The reader has no `fsGroup`, because the kubelet would change the group of all files under the running member.
+/// The security contexts of pod and container: root with the capabilities for copying, or the user
+/// of the member if the template requires `runAsNonRoot`. The reader has no `fsGroup`, because the
+/// kubelet would change the group of all files under the running member.
 fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
     let (mut pod, mut container) = (security_context(template), security_context(database));
     let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
     let as_member = requires_non_root(&pod) || requires_non_root(&container);
-    if let Some(fields) = pod.as_object_mut().filter(|_| side == Side::Reader || !as_member) {
+    if let Some(fields) = pod
+        .as_object_mut()
+        .filter(|_| side == Side::Reader || !as_member)
+    {
         let group = fields.remove("fsGroup");
         fields.remove("fsGroupChangePolicy");
         // Without root, the files of the member are readable through this group.
         if let Some(group) = group.filter(|_| as_member) {
-            let groups = fields.entry("supplementalGroups").or_insert_with(|| json!([]));
-            groups.as_array_mut().into_iter().for_each(|groups| groups.push(group.clone()));
+            let groups = fields
+                .entry("supplementalGroups")
+                .or_insert_with(|| json!([]));
+            groups
+                .as_array_mut()
+                .into_iter()
+                .for_each(|groups| groups.push(group.clone()));
         }
     }
     if !as_member {

@@ -2,8 +2,14 @@ use super::*;
 use crate::plan::{ObjectRef, RelocatedClaim, RelocationNode};
 
 fn relocation() -> Relocation {
-    let object_ref = |name: &str| ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() };
-    let node = |name: &str| RelocationNode { node: object_ref(name), architecture: "amd64".to_owned() };
+    let object_ref = |name: &str| ObjectRef {
+        name: name.to_owned(),
+        uid: format!("{name}-uid").into(),
+    };
+    let node = |name: &str| RelocationNode {
+        node: object_ref(name),
+        architecture: "amd64".to_owned(),
+    };
     Relocation {
         gated: false,
         sources: Vec::new(),
@@ -33,10 +39,24 @@ fn build_manifest(template: &Value, side: Side) -> Value {
     build_for_pod(template, None, Relabelling::Harmless, side)
 }
 
-fn build_for_pod(template: &Value, member: Option<&Value>, relabelling: Relabelling, side: Side) -> Value {
-    let set = &json!({"metadata": {"name": "db", "uid": "u"}, "spec": {"template": {"spec": template}}});
+fn build_for_pod(
+    template: &Value,
+    member: Option<&Value>,
+    relabelling: Relabelling,
+    side: Side,
+) -> Value {
+    let set =
+        &json!({"metadata": {"name": "db", "uid": "u"}, "spec": {"template": {"spec": template}}});
     let run = &RunId("20261121-093015-001".to_owned());
-    Blueprint { set, member, relocation: &relocation(), run, relabelling }.manifest(side).expect("a pod")
+    Blueprint {
+        set,
+        member,
+        relocation: &relocation(),
+        run,
+        relabelling,
+    }
+    .manifest(side)
+    .expect("a pod")
 }
 
 #[test]
@@ -44,38 +64,93 @@ fn the_writer_needs_the_resources_and_host_ports_of_all_containers_of_the_member
     let cpu = |cpu: &str| json!({"requests": {"cpu": cpu}});
     let template = json!({
         "containers": [{"name": "postgres", "image": "postgres:17"}],
-        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"labelSelector": {}}]}},
+        "affinity": {
+            "podAntiAffinity": {
+                "requiredDuringSchedulingIgnoredDuringExecution": [{"labelSelector": {}}],
+            },
+        },
     });
     let ports = json!([{"containerPort": 5432, "hostPort": 5432}, {"containerPort": 80}]);
-    let member = json!({"spec": {
-        "containers": [{"name": "exporter", "resources": cpu("1")}, {"name": "postgres", "ports": ports}, {"name": "logs"}],
-        "initContainers": [{"name": "restore", "resources": cpu("3")}, {"name": "proxy", "restartPolicy": "Always", "resources": cpu("2")}],
-    }});
-    let spec = &build_for_pod(&template, Some(&member), Relabelling::Harmless, Side::Writer)["spec"];
-    let text = |object: &Value, path| object.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let member = json!({
+        "spec": {
+            "containers": [
+                {"name": "exporter", "resources": cpu("1")},
+                {"name": "postgres", "ports": ports},
+                {"name": "logs"},
+            ],
+            "initContainers": [
+                {"name": "restore", "resources": cpu("3")},
+                {"name": "proxy", "restartPolicy": "Always", "resources": cpu("2")},
+            ],
+        },
+    });
+    let spec = &build_for_pod(
+        &template,
+        Some(&member),
+        Relabelling::Harmless,
+        Side::Writer,
+    )["spec"];
+    let text = |object: &Value, path| {
+        object
+            .pointer(path)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     let requests = |kind: &str| -> Vec<String> {
         elements(&spec[kind])
-            .map(|one| format!("{} {}", text(one, "/name"), text(one, "/resources/requests/cpu")))
+            .map(|one| {
+                format!(
+                    "{} {}",
+                    text(one, "/name"),
+                    text(one, "/resources/requests/cpu")
+                )
+            })
             .collect()
     };
-    assert_eq!(requests("containers"), ["postgres ", "exporter 1", "proxy 2"]);
+    assert_eq!(
+        requests("containers"),
+        ["postgres ", "exporter 1", "proxy 2"]
+    );
     assert_eq!(requests("initContainers"), ["restore 3"]);
-    assert_eq!(spec["containers"][0]["ports"], json!([{"containerPort": 5432, "hostPort": 5432}]));
-    let term = &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
-    assert_eq!(term["labelSelector"]["matchExpressions"][0]["values"], json!(["db-2"]));
+    assert_eq!(
+        spec["containers"][0]["ports"],
+        json!([{"containerPort": 5432, "hostPort": 5432}])
+    );
+    let term =
+        &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+    assert_eq!(
+        term["labelSelector"]["matchExpressions"][0]["values"],
+        json!(["db-2"])
+    );
 }
 
 #[test]
 fn the_reader_does_not_cause_another_selinux_label() {
     let template = json!({"containers": [{"name": "postgres", "image": "postgres:17"}]});
     for (context, level, is_read_only) in [
-        ("system_u:system_r:container_t:s0:c12,c34\0", json!("s0:c12,c34"), false),
+        (
+            "system_u:system_r:container_t:s0:c12,c34\0",
+            json!("s0:c12,c34"),
+            false,
+        ),
         ("cri-containerd.apparmor.d (enforce)\n", Value::Null, false),
         ("system_u:system_r:spc_t:s0-s0:c0.c1023", Value::Null, true),
     ] {
-        let spec = &build_for_pod(&template, None, Relabelling::of_context(context), Side::Reader)["spec"];
-        assert_eq!(spec["securityContext"]["seLinuxOptions"]["level"], level, "{context}");
-        assert_eq!(spec["volumes"][0]["persistentVolumeClaim"]["readOnly"], is_read_only, "{context}");
+        let spec = &build_for_pod(
+            &template,
+            None,
+            Relabelling::of_context(context),
+            Side::Reader,
+        )["spec"];
+        assert_eq!(
+            spec["securityContext"]["seLinuxOptions"]["level"], level,
+            "{context}"
+        );
+        assert_eq!(
+            spec["volumes"][0]["persistentVolumeClaim"]["readOnly"], is_read_only,
+            "{context}"
+        );
     }
 }
 
@@ -83,25 +158,51 @@ fn the_reader_does_not_cause_another_selinux_label() {
 fn the_writer_has_the_scheduling_rules_of_the_member_and_one_possible_node() {
     let template = json!({
         "nodeSelector": {"disk": "ssd"},
-        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
-            {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]}}},
-        "containers": [{"name": "postgres", "image": "postgres:17", "resources": {"requests": {"cpu": "2"}}}],
+        "affinity": {
+            "nodeAffinity": {
+                "requiredDuringSchedulingIgnoredDuringExecution": {
+                    "nodeSelectorTerms": [{
+                        "matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}],
+                    }],
+                },
+            },
+        },
+        "containers": [{
+            "name": "postgres",
+            "image": "postgres:17",
+            "resources": {"requests": {"cpu": "2"}},
+        }],
     });
     let spec = &build_manifest(&template, Side::Writer)["spec"];
     assert_eq!(spec["nodeSelector"], json!({"disk": "ssd"}));
     let terms = &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     let term = &terms["nodeSelectorTerms"][0];
     assert_eq!(term["matchExpressions"][0]["key"], "zone");
-    assert_eq!(term["matchFields"], json!([{"key": "metadata.name", "operator": "In", "values": ["n2"]}]));
-    assert_eq!(spec["containers"][0]["resources"], json!({"requests": {"cpu": "2"}}));
-    assert_eq!(spec["volumes"][0]["persistentVolumeClaim"]["claimName"], "kubectl-stateful-data-db-2");
-    assert!(spec.get("nodeName").is_none(), "the scheduler must choose the node");
+    assert_eq!(
+        term["matchFields"],
+        json!([{"key": "metadata.name", "operator": "In", "values": ["n2"]}])
+    );
+    assert_eq!(
+        spec["containers"][0]["resources"],
+        json!({"requests": {"cpu": "2"}})
+    );
+    assert_eq!(
+        spec["volumes"][0]["persistentVolumeClaim"]["claimName"],
+        "kubectl-stateful-data-db-2"
+    );
+    assert!(
+        spec.get("nodeName").is_none(),
+        "the scheduler must choose the node"
+    );
 }
 
 #[test]
 fn copy_pods_have_no_privileges_of_the_pod_template() {
     for side in [Side::Reader, Side::Writer] {
-        pod_template::assert_unprivileged(&build_manifest(&pod_template::privileged_template(), side));
+        pod_template::assert_unprivileged(&build_manifest(
+            &pod_template::privileged_template(),
+            side,
+        ));
     }
 }
 
@@ -113,10 +214,27 @@ fn the_reader_does_not_change_the_volume_of_the_member() {
     });
     let pod = build_manifest(&template, Side::Reader);
     let spec = &pod["spec"];
-    assert_eq!(spec["securityContext"], json!({"runAsUser": 999}), "fsGroup would change the group of every file");
-    assert_eq!(spec["containers"][0]["volumeMounts"][0]["readOnly"], json!(true));
-    assert_eq!((&spec["nodeName"], &spec["containers"][0]["securityContext"]["runAsUser"]), (&json!("n1"), &json!(0)));
-    assert_eq!(pod["metadata"]["labels"].as_object().map(Map::len), Some(2), "no labels of the StatefulSet");
+    assert_eq!(
+        spec["securityContext"],
+        json!({"runAsUser": 999}),
+        "fsGroup would change the group of every file"
+    );
+    assert_eq!(
+        spec["containers"][0]["volumeMounts"][0]["readOnly"],
+        json!(true)
+    );
+    assert_eq!(
+        (
+            &spec["nodeName"],
+            &spec["containers"][0]["securityContext"]["runAsUser"]
+        ),
+        (&json!("n1"), &json!(0))
+    );
+    assert_eq!(
+        pod["metadata"]["labels"].as_object().map(Map::len),
+        Some(2),
+        "no labels of the StatefulSet"
+    );
 }
 
 #[test]
@@ -126,8 +244,15 @@ fn the_copy_runs_as_the_user_of_the_member_if_root_is_not_allowed() {
         "containers": [{"name": "postgres", "image": "postgres:17"}],
     });
     let reader = &build_manifest(&template, Side::Reader)["spec"]["securityContext"];
-    assert_eq!((&reader["fsGroup"], &reader["supplementalGroups"]), (&Value::Null, &json!([999])));
+    assert_eq!(
+        (&reader["fsGroup"], &reader["supplementalGroups"]),
+        (&Value::Null, &json!([999]))
+    );
     let spec = &build_manifest(&template, Side::Writer)["spec"];
-    assert_eq!(spec["securityContext"]["fsGroup"], json!(999), "without it the new volume is not writable");
+    assert_eq!(
+        spec["securityContext"]["fsGroup"],
+        json!(999),
+        "without it the new volume is not writable"
+    );
     assert_eq!(spec["containers"][0]["securityContext"], json!({}));
 }
