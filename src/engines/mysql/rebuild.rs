@@ -136,7 +136,7 @@ fn clone(
         rejoined_when: Vec::new(),
         after: Vec::new(),
     };
-    let attach = steps::attach_new_pod((name, &primary.container), credentials, primary, server);
+    let attach = steps::attach_new_pod(name, &primary.container, credentials, primary, server);
     let note = replicas().next().is_none().then(|| {
         format!(
             "unless a failover has saved the credentials of a replica, {name} replicates as the \

@@ -2,7 +2,7 @@
 //! a helper pod.
 
 use super::operations::{CLONE, CONNINFO};
-use super::promotion::{create_slots, replicate_from, streams_from};
+use super::promotion::{Address, create_slots, replicate_from, streams_from};
 use super::topology::{ProbedPods, read_pods};
 use crate::engine::{
     Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
@@ -114,8 +114,9 @@ fn clone(
 ) -> Result<Rebuild, &'static str> {
     let (name, topology) = (request.name, answers.topology);
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let (primary, (host, port)) = primary_with_address(topology, &probed_pods, request.servers)
-        .ok_or("the address of the primary is unknown")?;
+    let (primary, Address { host, port }) =
+        primary_with_address(topology, &probed_pods, request.servers)
+            .ok_or("the address of the primary is unknown")?;
     let standbys = request.servers.iter().filter_map(|member| {
         Some((
             member,
@@ -225,7 +226,7 @@ fn primary_with_address<'a>(
     topology: &Topology,
     probed_pods: &ProbedPods<'_>,
     servers: &'a [MemberServer],
-) -> Option<(&'a MemberServer, (String, String))> {
+) -> Option<(&'a MemberServer, Address)> {
     let name = &topology.primaries().next()?.pod;
     let primary = servers.iter().find(|server| server.name() == *name)?;
     let server = probed_pods.answer_of(name.as_str()).ok()?;
@@ -238,7 +239,8 @@ fn primary_with_address<'a>(
         .host
         .clone()
         .or_else(|| streaming.find_map(|one| one.source.clone()))?;
-    Some((primary, (host, server.settings.port.clone()?)))
+    let port = server.settings.port.clone()?;
+    Some((primary, Address { host, port }))
 }
 
 /// Commands and variables with which a pod template clones the primary.

@@ -72,7 +72,7 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
         return Some(Rebuild {
             after: vec![Step {
                 undo,
-                ..demote((request.workload, name), master, host, port)
+                ..demote(request.workload, name, master, host, port)
             }],
             ..Rebuild::default()
         });

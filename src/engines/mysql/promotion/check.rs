@@ -22,14 +22,14 @@ pub(in crate::engines::mysql) enum PromotionCheck {
     ReplicatesFrom {
         primary: String,
     },
-    /// `minimum` has the GTIDs that it had received when the plan was made
+    /// `minimum` has the GTIDs that the candidate had received when the plan was made
     /// ([`EngineCheck::MINIMUM`](crate::plan::EngineCheck::MINIMUM)).
     ReadyToPromote {
         from: String,
         minimum: String,
     },
     AllTransactions,
-    /// Like `ReplicatesFrom`, where a template may leave replicas writable.
+    /// Like `ReplicatesFrom`, but the replica may be writable: some templates leave it so.
     Follows {
         primary: String,
     },
@@ -37,11 +37,11 @@ pub(in crate::engines::mysql) enum PromotionCheck {
     HasNoSource,
     Responds,
 
-    /// It has applied the binary log of `primary` to its end.
+    /// The replica has applied the binary log of `primary` to its end.
     AtEndOf {
         primary: String,
     },
-    /// It receives nothing, and has applied all that it has received: up to this file and offset.
+    /// The replica receives nothing, and has applied its relay log, which ends at `position`.
     StoppedAt {
         position: String,
     },
@@ -270,10 +270,13 @@ fn ready_to_promote(
 ) -> Verdict {
     // The announced data loss counts received transactions as safe, but a restart can discard the
     // relay log.
+    // <https://dev.mysql.com/doc/refman/8.0/en/replication-options-replica.html#sysvar_relay_log_recovery>
     let planned = candidate.parse_gtids(minimum);
     let discarded =
         planned.and_then(|planned| planned.difference(&candidate.received_and_executed_gtids()?));
-    if let Some(discarded) = discarded.filter(|discarded| !discarded.is_empty()) {
+    if let Some(discarded) = discarded
+        && !discarded.is_empty()
+    {
         return Verdict::broken(format!(
             "the data loss has grown: {pod} no longer has the received transactions {discarded}; \
              run `undo`, then start a new failover"
@@ -308,6 +311,7 @@ pub(super) fn has_all_transactions(
         {
             return Verdict::not_yet(format!("{name} is still connected to {from}"));
         }
+
         match server
             .received_and_executed_gtids()
             .and_then(|known| known.difference(&executed))

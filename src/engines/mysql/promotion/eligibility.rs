@@ -26,16 +26,19 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(check_versions(switchover.candidate, switchover.members()));
     objections.extend(check_filters(switchover.from, switchover.primary));
     objections.extend(check_events(switchover));
-    objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
+    if switchover.primary.ignores_persisted_variables() {
         let measured = format!(
             "persisted_globals_load is off on {}",
             switchover.from.pod.name
         );
-        Rule::RoleKept
-            .permanent(measured)
-            .limit("the old primary must not restart writable")
-            .hint("start the server without --persisted-globals-load=OFF")
-    }));
+        objections.push(
+            Rule::RoleKept
+                .permanent(measured)
+                .limit("the old primary must not restart writable")
+                .hint("start the server without --persisted-globals-load=OFF"),
+        );
+    }
+
     objections.extend(semi_sync_settings::objections(switchover));
     objections
 }
@@ -126,6 +129,7 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                 );
             }
         }
+
         if server.is_writable && switchover.request.exchange.is_none() {
             let measured = format!("{name} is writable: read_only is off");
             objections.push(
@@ -171,18 +175,18 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
         .flat_map(|channel| &channel.filters)
         .chain(&server.binlog_filters)
         .collect();
-    (!filters.is_empty()).then(|| {
-        let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
-        Rule::Filters.permanent(measured)
-    })
+    if filters.is_empty() {
+        return None;
+    }
+    let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
+    Some(Rule::Filters.permanent(measured))
 }
 
 /// Events are disabled on replicas, and stay so after a promotion.
+/// <https://dev.mysql.com/doc/refman/8.0/en/replication-features-invoked.html>
 pub(super) fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
-    let (from, to) = (
-        &switchover.from.pod.name,
-        &switchover.request.candidate.pod.name,
-    );
+    let from = &switchover.from.pod.name;
+    let to = &switchover.request.candidate.pod.name;
     let measured = format!(
         "{from} has scheduled events: {}",
         switchover.primary.events.as_ref()?
@@ -214,6 +218,7 @@ pub(super) fn check_promotable(
                 .limit("the other members will replicate from its binary log"),
         );
     }
+
     let purged = candidate.variable("gtid_purged").and_then(Gtids::parse_set);
     for (member, server) in siblings {
         let missing = purged
@@ -236,6 +241,7 @@ pub(super) fn check_promotable(
 }
 
 /// A replica may be newer than its source, but not older.
+/// <https://dev.mysql.com/doc/refman/8.0/en/replication-compatibility.html>
 pub(super) fn check_versions<'c>(
     candidate: &Server,
     members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
@@ -247,7 +253,9 @@ pub(super) fn check_versions<'c>(
                 .limit("unknown counts as unsafe"),
         ];
     };
+
     // Older versions do not know `CHANGE REPLICATION SOURCE TO`.
+    // <https://dev.mysql.com/doc/refman/8.0/en/change-replication-source-to.html>
     let is_unsupported = |server: &Server| {
         !server.is_mariadb()
             && server
@@ -262,6 +270,7 @@ pub(super) fn check_versions<'c>(
                 .limit("a promotion needs MySQL 8.0.23 or later"),
         ];
     }
+
     let older = members.filter(|(_, server)| {
         server
             .release()
@@ -304,6 +313,7 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     notes.extend(semi_sync_settings::note(switchover));
     notes
 }

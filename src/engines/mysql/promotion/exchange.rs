@@ -2,7 +2,8 @@
 //! continue with the first file of the binary log that the primary writes on its new volume.
 //!
 //! ```text
-//! before   save the replication credentials of the candidate in its data, for the member that gets the other volumes
+//! before   save the replication credentials of the candidate in its data, for the member that gets
+//!          the other volumes
 //! fence    make the primary read-only; wait for the replicas; park those that go by position
 //! promote  the data of the candidate forgets its source
 //! after    the parked replicas get the new position; those with GTIDs follow by themselves
@@ -20,7 +21,7 @@ use crate::model::{Objection, PodName, Rule, Workload};
 use crate::phrase::kubectl;
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Undo};
 
-/// Returns why no replica can become the primary as it runs.
+/// Returns why no replica can be promoted in its own pod, with its current configuration.
 pub(in crate::engines::mysql) fn why_primary_stays(
     answers: &ProbeAnswers<'_>,
     _: &Workload,
@@ -29,26 +30,22 @@ pub(in crate::engines::mysql) fn why_primary_stays(
     let probed_pods = answers.parse(Server::read);
     let has_failed = probed_pods.answer_of(primary.as_str()).is_err();
     let reason = |server: &Server| {
-        let reasons = [
-            (!has_gtids(server), "replicates by binary log position"),
-            (
-                !server.logs_updates(),
-                "has no binary log of replicated transactions",
-            ),
-            (server.is_writable, "is a writable replica"),
-            (
-                !server.is_mariadb() && server.release()?[..] < [8, 0, 23][..],
-                "runs a MySQL before 8.0.23",
-            ),
-            (
-                server.ignores_persisted_variables()
-                    || has_failed && !server.can_persist_read_only(),
-                "cannot keep read_only on its volume",
-            ),
-        ];
-        reasons
-            .into_iter()
-            .find_map(|(applies, reason)| applies.then_some(reason))
+        let is_too_old = !server.is_mariadb() && server.release()?[..] < [8, 0, 23][..];
+        if !has_gtids(server) {
+            Some("replicates by binary log position")
+        } else if !server.logs_updates() {
+            Some("has no binary log of replicated transactions")
+        } else if server.is_writable {
+            Some("is a writable replica")
+        } else if is_too_old {
+            Some("runs a MySQL before 8.0.23")
+        } else if server.ignores_persisted_variables()
+            || (has_failed && !server.can_persist_read_only())
+        {
+            Some("cannot keep read_only on its volume")
+        } else {
+            None
+        }
     };
     let mut replicas = probed_pods
         .responding()
@@ -59,12 +56,11 @@ pub(in crate::engines::mysql) fn why_primary_stays(
 }
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (
-        switchover.request,
-        switchover.from,
-        &switchover.request.candidate,
-    );
-    let (primary, candidate) = (&from.pod.name, switchover.candidate);
+    let request = switchover.request;
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let primary = &from.pod.name;
+    let candidate = switchover.candidate;
     let must_wait = |(member, server): &Responding<'_, Server>| {
         member.pod == to.pod || !has_gtids(server) || !candidate.logs_updates()
     };
@@ -81,6 +77,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
     let at_end = PromotionCheck::AtEndOf {
         primary: primary.clone(),
     };
+
     Promotion::unless_refused(objections(switchover), || Promotion {
         summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
         interim_notes: vec![
@@ -115,11 +112,9 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
 }
 
 fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (to, primary, candidate) = (
-        &switchover.request.candidate,
-        switchover.primary,
-        switchover.candidate,
-    );
+    let to = &switchover.request.candidate;
+    let primary = switchover.primary;
+    let candidate = switchover.candidate;
     let mut objections = eligibility::check_replication(switchover);
     objections.extend(eligibility::check_no_errant_transactions(
         to, candidate, primary,
@@ -130,6 +125,7 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
             .filter_map(|(member, server)| eligibility::check_filters(member, server)),
     );
     objections.extend(eligibility::check_events(switchover));
+
     let differs = ["version", "datadir"].into_iter().find(|name| {
         let value = |server: &'_ Server| {
             server
@@ -139,24 +135,24 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         };
         value(primary) != value(candidate)
     });
-    objections.extend(differs.map(|name| {
+    if let Some(name) = differs {
         let measured = format!(
             "{} has another {name} than {}",
             to.pod.name, switchover.from.pod.name
         );
-        Rule::Settings
-            .permanent(measured)
-            .limit("each must start with the data of the other")
-    }));
+        objections.push(
+            Rule::Settings
+                .permanent(measured)
+                .limit("each must start with the data of the other"),
+        );
+    }
     objections
 }
 
 pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
-    let (request, to, candidate) = (
-        failover.request,
-        &failover.request.candidate,
-        failover.candidate,
-    );
+    let request = failover.request;
+    let to = &failover.request.candidate;
+    let candidate = failover.candidate;
     let by_gtid = failover.members().all(|(_, server)| has_gtids(server));
     let mut objections = failover.check_replication();
     objections.extend(eligibility::check_filters(to, candidate));
@@ -167,7 +163,8 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
             check_furthest(failover)
         });
     }
-    // Only the binary log of the candidate could give a sibling what it lacks.
+
+    // A sibling can get missing transactions only from the binary log of the candidate.
     let can_follow = |server: &Server| match (by_gtid, candidate.received_and_executed_gtids()) {
         (true, Some(all)) => {
             candidate.logs_updates()
@@ -183,6 +180,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
         .iter()
         .copied()
         .partition(|(_, server)| can_follow(server));
+
     // MySQL itself notices a gap in GTIDs.
     let parked = following.iter().filter(|(_, server)| !has_gtids(server));
     let parked = parked.chain(
@@ -193,7 +191,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
     let ready = if by_gtid {
         steps::promote_without_primary(to, candidate, failover.failed_primary.pod.as_str()).requires
     } else {
-        vec![stopped_at((to, candidate))]
+        vec![stopped_at(to, candidate)]
     };
     let rebuild = |(member, _): &Responding<'_, Server>| {
         let command = kubectl(
@@ -205,10 +203,15 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
             member.pod.name
         )
     };
+
     Promotion::unless_refused(objections, || {
         let plain = failover.promotion();
-        let unchanged = |sibling: &Responding<'_, Server>| {
-            Vec::from_iter((!by_gtid).then(|| stopped_at(*sibling)))
+        let unchanged = |(member, server): &Responding<'_, Server>| {
+            if by_gtid {
+                Vec::new()
+            } else {
+                vec![stopped_at(member, server)]
+            }
         };
         Promotion {
             summary: plain.summary,
@@ -237,13 +240,13 @@ fn has_gtids(server: &Server) -> bool {
     server.executed_gtids().is_some() && server.channels.iter().all(|channel| channel.by_gtid)
 }
 
-/// Where a replica without a source has stopped; `None` while it may continue. The texts of two
-/// positions have their order.
+/// Where a replica that has lost its source has stopped; `None` while it may continue. The offset
+/// is padded, so that positions can be compared as strings.
 pub(super) fn final_position(channel: &Channel) -> Option<String> {
-    let (file, offset) = channel
-        .applied
-        .as_ref()
-        .filter(|_| channel.is_idle && !channel.is_receiving())?;
+    if !channel.is_idle || channel.is_receiving() {
+        return None;
+    }
+    let (file, offset) = channel.applied.as_ref()?;
     Some(format!("{file}:{offset:010}"))
 }
 
@@ -253,7 +256,8 @@ fn position_of(server: &Server) -> Option<String> {
 
 fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
     let check = |(member, server): Responding<'_, Server>| {
-        let (name, candidate) = (&member.pod.name, failover.candidate_name());
+        let name = &member.pod.name;
+        let candidate = failover.candidate_name();
         match (position_of(server), position_of(failover.candidate)) {
             (None, _) => Some(
                 Rule::Lag
@@ -270,14 +274,15 @@ fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
     failover.members().filter_map(check).collect()
 }
 
-fn stopped_at((member, server): Responding<'_, Server>) -> Check {
-    let (name, position) = (&member.pod.name, position_of(server).unwrap_or_default());
+fn stopped_at(member: &MemberServer, server: &Server) -> Check {
+    let name = &member.pod.name;
+    let position = position_of(server).unwrap_or_default();
     PromotionCheck::StoppedAt { position }
         .of(name, format!("{name} has applied all that it has received"))
 }
 
-/// The volumes of the primary are as read-only at their next start as those of the candidate are
-/// now.
+/// Whether the scripts persist the read-only setting. The primary's data will start in the
+/// candidate's pod, so the setting is persisted if the candidate has `super_read_only` now.
 fn persistence(candidate: &Server) -> &'static str {
     if candidate.is_on("super_read_only") {
         "persist"
@@ -343,7 +348,8 @@ fn park(replica: &MemberServer) -> Step {
     )
 }
 
-/// `ready` no longer holds once the source is forgotten, so a repetition does without it.
+/// Removes the replication source from the candidate's data. The checks `ready` no longer hold
+/// afterwards, so a repeated step skips them.
 fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
     let name = &to.pod.name;
     let revert = to.command(
@@ -372,7 +378,8 @@ fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
 }
 
 fn handover(request: &PromotionRequest<'_>) -> Handover {
-    let (primary, candidate) = (request.new_primary(), &request.candidate.pod.name);
+    let primary = request.new_primary();
+    let candidate = &request.candidate.pod.name;
     let effect = primary.poll(
         format!("make sure that {} accepts writes", primary.pod.name),
         operations::TAKE_OVER.with(&[]),
@@ -393,7 +400,8 @@ fn handover(request: &PromotionRequest<'_>) -> Handover {
 }
 
 fn follows(member: &MemberServer, primary: &MemberServer) -> Check {
-    let (name, primary) = (&member.pod.name, &primary.pod.name);
+    let name = &member.pod.name;
+    let primary = &primary.pod.name;
     PromotionCheck::Follows {
         primary: primary.clone(),
     }
@@ -410,17 +418,17 @@ fn attaching(effect: Effect, member: &MemberServer, primary: &MemberServer) -> S
     }
 }
 
-/// Also a replica with GTIDs is restarted: it would try again only after a minute.
+/// Restarts replication, also on a replica with GTIDs: by default it reconnects only after 60 s
+/// (`SOURCE_CONNECT_RETRY`).
+/// <https://dev.mysql.com/doc/refman/8.0/en/change-replication-source-to.html>
 fn follow(request: &PromotionRequest<'_>, member: &MemberServer) -> Step {
     let primary = request.new_primary();
     let description = format!(
         "make {} continue with the new binary log of {}",
         member.pod.name, primary.pod.name
     );
-    let (from, into) = (
-        primary.process(operations::START_POSITION.with(&[])),
-        member.process(operations::FOLLOW.with(&[])),
-    );
+    let from = primary.process(operations::START_POSITION.with(&[]));
+    let into = member.process(operations::FOLLOW.with(&[]));
     attaching(
         Effect::Pipe {
             from,
@@ -434,20 +442,16 @@ fn follow(request: &PromotionRequest<'_>, member: &MemberServer) -> Step {
 
 /// The candidate replicates as before, with the data of the old primary.
 fn demote(switchover: &Switchover<'_>) -> Vec<Step> {
-    let (primary, member, candidate) = (
-        switchover.from,
-        &switchover.request.candidate,
-        switchover.candidate,
-    );
+    let primary = switchover.from;
+    let member = &switchover.request.candidate;
+    let candidate = switchover.candidate;
     let host = candidate
         .channels
         .first()
         .map(|channel| channel.host.as_str())
         .unwrap_or_default();
-    let (port, flags) = (
-        switchover.primary.variable("port").unwrap_or("3306"),
-        semi_sync_settings::old_primary_flags(switchover),
-    );
+    let port = switchover.primary.variable("port").unwrap_or("3306");
+    let flags = semi_sync_settings::old_primary_flags(switchover);
     let source = if has_gtids(candidate) {
         operations::READ_SAVED_CREDENTIALS
     } else {

@@ -4,10 +4,11 @@
 //! ```text
 //! before   without other replicas, save the replication credentials of the candidate
 //! (fence)  stop the failed primary's pod and keep it from starting
-//! promote  once no member is connected to the failed primary and the candidate has applied everything, make it writable
+//! promote  once no member is connected to the failed primary and the candidate has applied
+//!          everything, make it writable
 //! after    make the other replicas replicate from it
-//! (rejoin) a helper pod configures the failed primary to start read-only; then its pod may start again, and it replicates
-//!          from the new primary unless it has unreplicated transactions
+//! (rejoin) a helper pod configures the failed primary to start read-only; then its pod may start
+//!          again, and it replicates from the new primary unless it has unreplicated transactions
 //! ```
 
 use super::{Failover, eligibility, semi_sync_settings, steps};
@@ -42,6 +43,7 @@ pub(in crate::engines::mysql) fn measure_data_loss(
     else {
         return None;
     };
+
     let probed_pods = answers.parse(Server::read);
     let candidate = probed_pods.answer_of(&request.candidate.pod.name).ok()?;
     let (file, _) = candidate.logs.last()?;
@@ -62,17 +64,18 @@ pub(in crate::engines::mysql) fn measure_data_loss(
 impl Failover<'_> {
     /// Refuses for Group Replication, which elects its primary itself.
     pub(super) fn refuse_group_replication(&self) -> Option<Promotion> {
-        self.candidate.is_group_member().then(|| {
-            Promotion::none(
-                "Group Replication elects a new primary by itself as long as a majority of members \
-                 is online",
-                "a majority is online, or it is not known which members are",
-                Some(
-                    "if the group has lost its majority, `kubectl stateful status` prints the \
-                     command that recovers it",
-                ),
-            )
-        })
+        if !self.candidate.is_group_member() {
+            return None;
+        }
+        Some(Promotion::none(
+            "Group Replication elects a new primary by itself as long as a majority of members is \
+             online",
+            "a majority is online, or it is not known which members are",
+            Some(
+                "if the group has lost its majority, `kubectl stateful status` prints the command \
+                 that recovers it",
+            ),
+        ))
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
@@ -100,7 +103,9 @@ impl Failover<'_> {
         if self.candidate.can_persist_read_only() {
             return None;
         }
-        let (name, version) = (self.candidate_name(), self.candidate.short_version());
+
+        let name = self.candidate_name();
+        let version = self.candidate.short_version();
         let measured = if self.candidate.is_mariadb() {
             format!(
                 "{version} does not persist read_only, and does not seem to read option files in \
@@ -124,10 +129,8 @@ impl Failover<'_> {
     /// Every replica must replicate from the failed primary, or from one that does: an interrupted
     /// switchover leaves such a chain. Replicas must apply transactions and be read-only.
     pub(super) fn check_replication(&self) -> Vec<Objection> {
-        let (namespace, from) = (
-            &self.request.workload.meta.namespace,
-            self.failed_primary.pod.as_str(),
-        );
+        let namespace = &self.request.workload.meta.namespace;
+        let from = self.failed_primary.pod.as_str();
         // The failed primary may have no pod.
         let is_direct = |channel: &Channel| {
             let source = eligibility::source_of(self.probed_pods, channel);
@@ -149,6 +152,7 @@ impl Failover<'_> {
                         .limit("only the primary may be writable"),
                 );
             }
+
             if server.channels.is_empty() && name != self.candidate_name() {
                 objections.push(FailedPrimary::diverged_replica(
                     name,
@@ -156,6 +160,7 @@ impl Failover<'_> {
                 ));
                 continue;
             }
+
             let [channel] = server.channels.as_slice() else {
                 let measured = format!("{name} has {} sources", server.channels.len());
                 objections.push(
@@ -165,6 +170,7 @@ impl Failover<'_> {
                 );
                 continue;
             };
+
             let source = eligibility::source_of(self.probed_pods, channel);
             if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
                 let measured = format!(
@@ -177,6 +183,7 @@ impl Failover<'_> {
                         .limit("all replicas must replicate from the failed primary"),
                 );
             }
+
             if channel.delay_seconds > 0 {
                 let measured = format!(
                     "{name} applies transactions with a delay of {}s",
@@ -188,6 +195,7 @@ impl Failover<'_> {
                         .limit("replicas must not have a configured delay"),
                 );
             }
+
             if !channel.is_applying() {
                 let measured = format!("{name} does not apply transactions ({})", channel.state());
                 objections.push(
@@ -196,6 +204,7 @@ impl Failover<'_> {
                         .limit("received transactions must be applied before the promotion"),
                 );
             }
+
             if is_direct(channel) && channel.is_receiving() {
                 objections.push(
                     self.failed_primary
@@ -233,24 +242,34 @@ impl Failover<'_> {
     }
 
     pub(super) fn promotion(&self) -> Promotion {
-        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let to = &self.request.candidate;
+        let from = self.failed_primary.pod.as_str();
         let loss = self.data_loss();
         let unreplicated = loss
             .transactions
             .value()
             .copied()
             .filter(|number| *number > 0);
+
         // The promotion deletes the candidate's replication credentials.
-        let read_credentials = self.siblings.first().map_or_else(
-            || steps::saved_credentials(to),
-            |(member, _)| steps::credentials(member),
-        );
-        let replicate = unreplicated
-            .is_none()
-            .then(|| steps::rejoin(self.failed_primary, read_credentials, to, self.candidate));
+        let read_credentials = match self.siblings.first() {
+            Some((member, _)) => steps::credentials(member),
+            None => steps::saved_credentials(to),
+        };
         let saves_credentials = self.siblings.is_empty();
-        let delete_saved =
-            (saves_credentials && replicate.is_some()).then(|| steps::delete_saved_credentials(to));
+        let mut after_rejoin = Vec::new();
+        if unreplicated.is_none() {
+            after_rejoin.push(steps::rejoin(
+                self.failed_primary,
+                read_credentials,
+                to,
+                self.candidate,
+            ));
+            if saves_credentials {
+                after_rejoin.push(steps::delete_saved_credentials(to));
+            }
+        }
+
         let name = &to.pod.name;
         let rejoin_note = unreplicated.map(|number| {
             let rebuild = kubectl(
@@ -263,38 +282,42 @@ impl Failover<'_> {
                 transactions(number)
             )
         });
-        let credentials_note = || {
-            format!(
-                "the replication credentials of {name} are saved in its data directory until \
-                 {from} rejoins"
-            )
-        };
-        let semi_sync_note =
-            semi_sync_settings::failover_note(name, self.candidate, &self.siblings);
-        let privileged_note = self.candidate.is_mariadb().then(|| {
-            format!(
+        let mut notes = Vec::from_iter(rejoin_note);
+        notes.extend(semi_sync_settings::failover_note(
+            name,
+            self.candidate,
+            &self.siblings,
+        ));
+        if self.candidate.is_mariadb() {
+            notes.push(format!(
                 "read_only does not apply to privileged users: if they reach {from} again, {name} \
                  does not get their writes"
-            )
-        });
-        let events_note = self.candidate.events.as_ref().map(|events| {
-            format!(
+            ));
+        }
+
+        if let Some(events) = &self.candidate.events {
+            notes.push(format!(
                 "enable the scheduled events on {name} afterwards, and disable them on {from}: \
                  {events}"
-            )
-        });
+            ));
+        }
+
+        let mut before = Vec::new();
+        let mut interim_notes = Vec::new();
+        if saves_credentials {
+            before.push(steps::save_credentials(to, to, from));
+            interim_notes.push(format!(
+                "the replication credentials of {name} are saved in its data directory until \
+                 {from} rejoins"
+            ));
+        }
+
         Promotion {
             summary: describe_data_loss(from, name, &loss)
                 + &self.errant_warning().unwrap_or_default(),
-            notes: [rejoin_note, semi_sync_note, privileged_note, events_note]
-                .into_iter()
-                .flatten()
-                .collect(),
-            interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
-            before: saves_credentials
-                .then(|| steps::save_credentials(to, to, from))
-                .into_iter()
-                .collect(),
+            notes,
+            interim_notes,
+            before,
             promote: vec![steps::promote_without_primary(to, self.candidate, from)],
             after: self
                 .siblings
@@ -304,17 +327,12 @@ impl Failover<'_> {
             loss: Some(loss),
             limit_loss: self.limit_loss(),
             redirect: Redirect::AfterPromotion,
-            rejoin: Some(rejoin(
-                from,
-                to,
-                self.candidate,
-                replicate.into_iter().chain(delete_saved).collect(),
-            )),
+            rejoin: Some(rejoin(from, to, self.candidate, after_rejoin)),
             ..Promotion::default()
         }
     }
 
-    /// The size of transactions is not measured, so any limit allows none.
+    /// The size of transactions is not measured, so a limit in bytes allows no lost transaction.
     fn limit_loss(&self) -> Option<Rejoin> {
         let (name, _) = self.candidate.logs.last()?.0.rsplit_once('.')?;
         let operation = if self.candidate.is_mariadb() {
@@ -387,7 +405,8 @@ impl Failover<'_> {
             let found = text.lines().find_map(|line| line.strip_prefix(prefix));
             found.map(str::trim).ok_or_else(unexpected_output)
         };
-        let (before, lost) = (line("before")?, line("lost")?);
+        let before = line("before")?;
+        let lost = line("lost")?;
         let candidate_gtids = self
             .candidate
             .received_and_executed_gtids()
@@ -405,6 +424,7 @@ impl Failover<'_> {
                 self.candidate_name()
             ));
         }
+
         // The candidate may have received more since the probe.
         candidate_gtids
             .count_missing(lost)

@@ -2,15 +2,19 @@
 //! The phases of the plan:
 //!
 //! ```text
-//! before   check that the old primary can connect to the candidate with the candidate's replication credentials
-//! fence    make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
-//!          old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
+//! before   check that the old primary can connect to the candidate with the candidate's
+//!          replication credentials
+//! fence    make the old primary read-only and disconnect its clients; wait for the candidate to
+//!          apply everything; make the old primary replicate from the candidate, which is still
+//!          read-only; keep semi-synchronous replication enabled
 //! promote  stop replication on the candidate and make it writable; redirect clients
-//! after    disconnect the clients of the old primary again, and compare its transactions; make the other replicas replicate from it
+//! after    disconnect the clients of the old primary again, and compare its transactions; make the
+//!          other replicas replicate from it
 //! ```
 //!
 //! The fast path needs `super_read_only`, which stops all users and survives a restart. It
 //! redirects clients, fences and promotes without probes in between.
+//! <https://dev.mysql.com/doc/refman/8.0/en/server-system-variables.html#sysvar_super_read_only>
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a
 //! failover (`failover`).

@@ -15,13 +15,15 @@ pub(in crate::engines::mysql) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
 ) -> Option<Promotion> {
-    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let to = &request.primary;
+    let name = request.primary.pod.name.as_str();
     let probed_pods = answers.parse(Server::read);
     let (primary, replicas) = request.read_all(&probed_pods)?;
     let all = || replicas.iter().copied().chain([(to, primary)]);
     if all().any(|(_, server)| server.is_group_member()) {
         return None;
     }
+
     let mut repair = Promotion::default();
     if !primary.is_writable || !primary.channels.is_empty() {
         for (member, server) in all() {
@@ -58,6 +60,7 @@ pub(in crate::engines::mysql) fn repair(
     } else if request.has_leftovers && primary.is_mariadb() {
         repair.after.push(steps::unfence(to));
     }
+
     let with_credentials = replicas
         .iter()
         .find(|(_, server)| server.channels.len() == 1);
@@ -79,10 +82,11 @@ pub(in crate::engines::mysql) fn repair(
                     && channel.is_applying()
                     && !request.has_leftovers => {}
             ([_], _) => {
-                repair.objections.extend(
-                    check_no_errant_transactions(member, server, primary)
-                        .filter(|_| primary.is_writable),
-                );
+                if primary.is_writable {
+                    repair
+                        .objections
+                        .extend(check_no_errant_transactions(member, server, primary));
+                }
                 repair
                     .after
                     .push(steps::replicate_from(member, to, primary));
@@ -110,22 +114,17 @@ pub(in crate::engines::mysql) fn repair(
                 .push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    repair.rejoin = request.fenced.map(|fenced| {
-        rejoin(
-            fenced,
-            to,
-            primary,
-            with_credentials.map(|(other, _)| *other),
-        )
-    });
-    repair
-        .interim_notes
-        .extend(request.fenced.map(|FailedPrimary { pod, .. }| {
-            format!(
-                "{pod} cannot discard transactions: if it has unreplicated ones, it stays \
-                 read-only until its `rebuild`"
-            )
-        }));
+
+    if let Some(fenced) = request.fenced {
+        let replica = with_credentials.map(|(other, _)| *other);
+        repair.rejoin = Some(rejoin(fenced, to, primary, replica));
+        repair.interim_notes.push(format!(
+            "{} cannot discard transactions: if it has unreplicated ones, it stays read-only until \
+             its `rebuild`",
+            fenced.pod
+        ));
+    }
+
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }
@@ -140,12 +139,13 @@ fn rejoin(
     primary: &Server,
     replica: Option<&MemberServer>,
 ) -> Rejoin {
-    let credentials = replica.map_or_else(|| steps::saved_credentials(to), steps::credentials);
-    let replicate = steps::rejoin(fenced, credentials, to, primary);
-    let after = [replicate].into_iter().chain(
-        replica
-            .is_none()
-            .then(|| steps::delete_saved_credentials(to)),
-    );
-    failover::rejoin(fenced.pod.as_str(), to, primary, after.collect())
+    let replicate = |credentials| steps::rejoin(fenced, credentials, to, primary);
+    let after = match replica {
+        Some(replica) => vec![replicate(steps::credentials(replica))],
+        None => vec![
+            replicate(steps::saved_credentials(to)),
+            steps::delete_saved_credentials(to),
+        ],
+    };
+    failover::rejoin(fenced.pod.as_str(), to, primary, after)
 }

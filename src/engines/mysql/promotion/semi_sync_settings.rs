@@ -1,5 +1,6 @@
 //! Semi-synchronous replication in a switchover: it stays enabled on the new primary, and enough
 //! replicas must acknowledge, or commits would block.
+//! <https://dev.mysql.com/doc/refman/8.0/en/replication-semisync.html>
 
 use super::Switchover;
 use crate::engine::MemberServer;
@@ -35,14 +36,13 @@ fn count_semi_sync_replicas(siblings: &[(&MemberServer, &Server)]) -> u32 {
 
 /// Returns the reasons why commits on the candidate would block, or would not be semi-synchronous.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (from, to) = (
-        &switchover.from.pod.name,
-        &switchover.request.candidate.pod.name,
-    );
+    let from = &switchover.from.pod.name;
+    let to = &switchover.request.candidate.pod.name;
     let source = semi_sync::source_flag(switchover.candidate);
     if !is_enabled(switchover) && !semi_sync::is_on(source) {
         return Vec::new();
     }
+
     let mut objections = Vec::new();
     if source.is_none() {
         let measured =
@@ -56,6 +56,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .hint("install it as on the primary (`INSTALL PLUGIN`)"),
         );
     }
+
     let (required, available) = ack_counts(switchover);
     if available < required {
         let measured = format!(
@@ -75,12 +76,14 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 
 /// Describes the semi-synchronous replication of the new primary.
 pub(super) fn note(switchover: &Switchover<'_>) -> Option<String> {
+    if !is_enabled(switchover) {
+        return None;
+    }
     let (required, available) = ack_counts(switchover);
     let to = &switchover.request.candidate.pod.name;
-    let description = || {
-        format!("commits on {to} wait for {required} of {available} replicas (semi-synchronous)")
-    };
-    is_enabled(switchover).then(description)
+    Some(format!(
+        "commits on {to} wait for {required} of {available} replicas (semi-synchronous)"
+    ))
 }
 
 /// Returns the variable to enable on the candidate, if it is off and has to be on.
@@ -119,13 +122,16 @@ pub(super) fn required_acks(switchover: &Switchover<'_>) -> Option<u32> {
 /// Returns the settings for a failed primary. They are copied from the candidate, because the
 /// failed primary cannot be queried.
 pub(super) fn failed_primary_flags(candidate: &Server) -> Flags {
-    let replica = semi_sync::replica_flag(candidate).filter(|flag| flag.is_on);
-    let both = replica
-        .map(|_| [replica, semi_sync::source_flag(candidate)])
-        .into_iter()
-        .flatten()
-        .flatten();
-    both.map(|flag| (flag.name, flag.is_on)).collect()
+    let mut flags = Vec::new();
+    if let Some(replica) = semi_sync::replica_flag(candidate)
+        && replica.is_on
+    {
+        flags.push((replica.name, true));
+        if let Some(source) = semi_sync::source_flag(candidate) {
+            flags.push((source.name, source.is_on));
+        }
+    }
+    flags
 }
 
 /// Describes semi-synchronous replication after a failover; `None` if it is not in use.
@@ -134,24 +140,23 @@ pub(super) fn failover_note(
     candidate: &Server,
     siblings: &[(&MemberServer, &Server)],
 ) -> Option<String> {
-    let (source, replica) = (
-        semi_sync::source_flag(candidate),
-        semi_sync::replica_flag(candidate),
-    );
-    let (required, available) = (
-        semi_sync::required_acks(candidate),
-        count_semi_sync_replicas(siblings),
-    );
+    let source = semi_sync::source_flag(candidate);
+    let replica = semi_sync::replica_flag(candidate);
+    let required = semi_sync::required_acks(candidate);
+    let available = count_semi_sync_replicas(siblings);
     if !semi_sync::is_on(source) {
+        if !semi_sync::is_on(replica) {
+            return None;
+        }
         let description = format!(
             "commits on {to} do not wait for replicas, even if they did on the old primary"
         );
-        return semi_sync::is_on(replica).then(|| {
-            source.map_or(description.clone(), |flag| {
-                format!("{description} ({} is off)", flag.name)
-            })
+        return Some(match source {
+            Some(flag) => format!("{description} ({} is off)", flag.name),
+            None => description,
         });
     }
+
     let note = format!(
         "commits on {to} are semi-synchronous (replicas required: {required}, available: \
          {available})"
@@ -159,10 +164,11 @@ pub(super) fn failover_note(
     if available >= required {
         return Some(note);
     }
-    let timeout = semi_sync::timeout_ms(candidate)
-        .map_or("the configured timeout".to_owned(), |ms| {
-            format!("{} s", ms / 1000)
-        });
+
+    let timeout = match semi_sync::timeout_ms(candidate) {
+        Some(ms) => format!("{} s", ms / 1000),
+        None => "the configured timeout".to_owned(),
+    };
     Some(format!(
         "{note}: commits block for {timeout} unless the old primary returns first"
     ))

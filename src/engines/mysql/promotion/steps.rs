@@ -80,7 +80,8 @@ fn candidate_address<'c>(switchover: &'c Switchover<'_>) -> (&'c str, &'c str) {
 
 /// Tests the candidate's replication credentials from the old primary, before anything is changed.
 pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let (host, port) = candidate_address(switchover);
     let effect = Effect::Pipe {
         from: to.process(operations::ACCOUNT.with(&[])),
@@ -91,6 +92,7 @@ pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
             name(to)
         ),
     };
+
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -121,7 +123,8 @@ pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
 
 /// Waits for the candidate to apply all transactions of the primary.
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let effect = Effect::Pipe {
         from: from.process(operations::EXECUTED_GTIDS.with(&[])),
         into: to.process(operations::CATCH_UP.with(&[])),
@@ -131,6 +134,7 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
             name(from)
         ),
     };
+
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -144,7 +148,8 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
 
 /// [`fence`] and [`catch_up`] in one step.
 pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let effect = Effect::Pipe {
         from: from.process(operations::FENCE.with(&[])),
         into: to.process(operations::CATCH_UP.with(&[])),
@@ -157,8 +162,8 @@ pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
     Step {
         requires: vec![replicates_from(to, from)],
         effect,
-        // Checked after the promotion, when the old primary may report transactions of the new one
-        // that are newer than its answer.
+        // These are checked after the promotion. The old primary may then have replicated
+        // transactions that the new primary committed after it was probed.
         ensures: vec![fenced(name(from)), no_errant(from, to)],
         ..fence(switchover)
     }
@@ -195,7 +200,8 @@ pub(super) fn enable_semi_sync(switchover: &Switchover<'_>, to: &MemberServer) -
 /// Makes the old primary replicate from the candidate, which is still read-only, so that a restart
 /// cannot create a second primary.
 pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let (host, port) = candidate_address(switchover);
     let after = semi_sync_settings::old_primary_flags(switchover);
     let before: Flags = after.iter().map(|(name, is_on)| (*name, !is_on)).collect();
@@ -219,16 +225,14 @@ pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
         operations::RESET_REPLICA.with(&semi_sync_settings::to_args(&before)),
     );
     let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
-    let acknowledges = || {
-        PromotionCheck::SemiSyncReplica.of(
+    let mut ensures = vec![replicates_from(from, to)];
+    if semi_sync_settings::is_enabled(switchover) {
+        ensures.push(PromotionCheck::SemiSyncReplica.of(
             name(from),
             format!("{} acknowledges received transactions", name(from)),
-        )
-    };
-    let ensures = [replicates_from(from, to)]
-        .into_iter()
-        .chain(semi_sync_settings::required_acks(switchover).map(|_| acknowledges()))
-        .collect();
+        ));
+    }
+
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -252,7 +256,8 @@ pub(super) fn demote_args<'t>(
 
 /// Makes the candidate writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let step = make_writable(to, format!("promote {} to switch back", name(from)));
     let fenced_for_all = PromotionCheck::FencedForAll.of(
         name(from),
@@ -266,7 +271,8 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
 
 /// Sends the last clients to the new primary, and makes the other replicas replicate from it.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let mut steps = vec![Step {
         ensures: vec![no_errant(from, to)],
         ..disconnect_clients(from)
@@ -311,10 +317,8 @@ pub(super) fn disconnect_clients(member: &MemberServer) -> Step {
 /// Changes the source of a replica, which keeps its replication credentials.
 pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &Server) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
-    let (host, port) = (
-        to.host.as_deref().unwrap_or_default(),
-        server.variable("port").unwrap_or("3306"),
-    );
+    let host = to.host.as_deref().unwrap_or_default();
+    let port = server.variable("port").unwrap_or("3306");
     step(
         member.command(description, operations::CHANGE_SOURCE.with(&[host, port])),
         AppliedWhen::Idempotent,
@@ -361,6 +365,7 @@ pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![fenced(name(to))],
     };
+
     step(
         to.command(
             format!("promote {}", name(to)),
@@ -384,10 +389,8 @@ pub(super) fn attach(
     to: &MemberServer,
     server: &Server,
 ) -> Step {
-    let (host, port) = (
-        to.host.as_deref().unwrap_or_default(),
-        server.variable("port").unwrap_or("3306"),
-    );
+    let host = to.host.as_deref().unwrap_or_default();
+    let port = server.variable("port").unwrap_or("3306");
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::Pipe {
         from: credentials(replica),
@@ -479,12 +482,7 @@ pub(super) fn rejoin(
     server: &Server,
 ) -> Step {
     let from = failed.pod.as_str();
-    let attach = attach_new_pod(
-        (&failed.pod, &failed.container),
-        read_credentials,
-        to,
-        server,
-    );
+    let attach = attach_new_pod(&failed.pod, &failed.container, read_credentials, to, server);
     Step {
         requires: vec![fenced(from), fully_replicated(from, to)],
         ..attach
@@ -493,7 +491,8 @@ pub(super) fn rejoin(
 
 /// Makes a member replicate from the primary, in a pod that does not exist yet.
 pub(in crate::engines::mysql) fn attach_new_pod(
-    (member, container): (&PodName, &ContainerName),
+    member: &PodName,
+    container: &ContainerName,
     read_credentials: Process,
     to: &MemberServer,
     server: &Server,
@@ -505,10 +504,8 @@ pub(in crate::engines::mysql) fn attach_new_pod(
         member.as_str(),
         format!("{member} replicates from {}", name(to)),
     );
-    let (host, port) = (
-        to.host.as_deref().unwrap_or_default(),
-        server.variable("port").unwrap_or("3306"),
-    );
+    let host = to.host.as_deref().unwrap_or_default();
+    let port = server.variable("port").unwrap_or("3306");
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::PipeToNewPod {
         from: read_credentials,
@@ -535,7 +532,8 @@ pub(in crate::engines::mysql) fn helper_input(member: &MemberServer) -> Process 
 
 /// Plans a switchover that Group Replication performs itself.
 pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let probed = switchover.probed_pods.named(name(to));
     let objections = probed
         .map(|probed| group_objections(switchover.probed_pods, probed))
@@ -548,6 +546,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
             None,
         );
     };
+
     let set_primary = |member: &MemberServer, uuid: &str| {
         let description = format!("make {} the primary of the group", name(member));
         member.command(description, operations::SET_GROUP_PRIMARY.with(&[uuid]))
@@ -564,6 +563,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
         undo,
         REPLICATION_TIMEOUT,
     );
+
     Promotion {
         objections,
         summary: "no data loss; the group changes its primary itself after running transactions \
@@ -580,24 +580,27 @@ fn group_objections(probed_pods: &ProbedPods<'_>, candidate: &ProbedPod<'_>) -> 
         .server
         .as_ref()
         .is_ok_and(|server| server.own_row().is_some_and(group::is_online));
-    let offline = (!online).then(|| {
+    let mut objections = Vec::new();
+    if !online {
         let measured = format!("{} is not online in its group", candidate.name());
-        Rule::NotReady
-            .transient(measured)
-            .limit("only an online member can become the primary")
-    });
-    let quorum = group::objections(probed_pods, candidate)
-        .into_iter()
-        .next()
-        .map(|objection| {
-            let why = if objection.is_unknown() {
-                "the state of the group is unknown".to_owned()
-            } else {
-                objection.measured
-            };
+        objections.push(
+            Rule::NotReady
+                .transient(measured)
+                .limit("only an online member can become the primary"),
+        );
+    }
+
+    if let Some(objection) = group::objections(probed_pods, candidate).into_iter().next() {
+        let why = if objection.is_unknown() {
+            "the state of the group is unknown".to_owned()
+        } else {
+            objection.measured
+        };
+        objections.push(
             Rule::QuorumKept
                 .transient(why)
-                .limit("all members must be online during a switchover")
-        });
-    offline.into_iter().chain(quorum).collect()
+                .limit("all members must be online during a switchover"),
+        );
+    }
+    objections
 }

@@ -75,7 +75,7 @@ fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
     promotion
         .objections
         .iter()
-        .map(|one| (one.rule.code(), one.measured.as_str()))
+        .map(|objection| (objection.rule.code(), objection.measured.as_str()))
         .collect()
 }
 
@@ -156,20 +156,20 @@ fn unfit_candidates_are_refused_with_the_reason() {
         );
     }
     let with = |name: &str, from: &str, to: &str| {
-        let text = |one: &str| recorded(&format!("mysql/9.7.4/healthy-{one}.txt"));
-        let changed = |one: &str| {
-            if one == name {
-                text(one).replace(from, to)
+        let text = |pod: &str| recorded(&format!("mysql/9.7.4/healthy-{pod}.txt"));
+        let changed = |pod: &str| {
+            if pod == name {
+                text(pod).replace(from, to)
             } else {
-                text(one)
+                text(pod)
             }
         };
         let promotion =
-            promotion_of(&NAMES.map(|one| probe_stdout(one, server::ID, &changed(one))));
+            promotion_of(&NAMES.map(|pod| probe_stdout(pod, server::ID, &changed(pod))));
         promotion
             .objections
             .iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect::<Vec<_>>()
     };
     assert_eq!(
@@ -228,10 +228,8 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     let semi_sync_source = |name: &&str| {
         let text = recorded(&format!("mariadb/10.11.18/healthy-{name}.txt"));
         let word = if *name == "db-0" { "master" } else { "slave" };
-        let (off, on) = (
-            format!("{word}_enabled\tOFF"),
-            format!("{word}_enabled\tON"),
-        );
+        let off = format!("{word}_enabled\tOFF");
+        let on = format!("{word}_enabled\tON");
         assert!(text.contains(&off), "{name}");
         probe_stdout(
             name,
@@ -302,9 +300,9 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
         let objections = promotion
             .objections
             .iter()
-            .filter(|one| one.rule == Rule::Settings);
+            .filter(|objection| objection.rule == Rule::Settings);
         objections
-            .map(|one| one.measured.clone())
+            .map(|objection| objection.measured.clone())
             .collect::<Vec<_>>()
     };
     let without = ["db-1 has no rpl_semi_sync_source_enabled: the plugin is not installed"];
@@ -393,16 +391,16 @@ fn without_primary(
     scene: &str,
     (name, from, to): (&str, &str, &str),
 ) -> Vec<ProbeOutput> {
-    let output = |one: &&str| {
-        let text = recorded(&format!("{folder}/{scene}-{one}.txt"));
+    let output = |pod: &&str| {
+        let text = recorded(&format!("{folder}/{scene}-{pod}.txt"));
         assert!(
-            *one != name || text.contains(from),
-            "{one} does not contain {from}"
+            *pod != name || text.contains(from),
+            "{pod} does not contain {from}"
         );
         probe_stdout(
-            one,
+            pod,
             server::ID,
-            &if *one == name {
+            &if *pod == name {
                 text.replace(from, to)
             } else {
                 text
@@ -755,7 +753,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         failover(outputs, None, ready)
             .objections
             .into_iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect::<Vec<_>>()
     };
     let more = ALL.replace("1-3", "1-4");
@@ -894,12 +892,11 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         node_ready: true,
         former_node: None,
     };
-    let (pods, outputs, workload) = (
-        pods(),
-        ["db-0", "db-1"].map(|name| answer(MY, "healthy", name)),
-        Workload::default(),
-    );
-    let (pods, outputs) = (pods.iter().collect::<Vec<_>>(), outputs.each_ref());
+    let pods = pods();
+    let outputs = ["db-0", "db-1"].map(|name| answer(MY, "healthy", name));
+    let workload = Workload::default();
+    let pods = pods.iter().collect::<Vec<_>>();
+    let outputs = outputs.each_ref();
     let answers = ProbeAnswers {
         pods: &pods,
         outputs: &outputs,
@@ -947,8 +944,10 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
         panic!("{:?}", planned.promote)
     };
     let judge = |state: &str| {
-        let (all, output) = (pods(), probe_stdout("db-1", server::ID, state));
-        let (pods, outputs) = ([&all[1]], [&output]);
+        let all = pods();
+        let output = probe_stdout("db-1", server::ID, state);
+        let pods = [&all[1]];
+        let outputs = [&output];
         let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
         MYSQL.judge(
             check,
@@ -961,8 +960,9 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     };
     assert_eq!(judge(&state), Verdict::Holds);
     let restarted = judge(&state.replace(ALL, &applied));
-    assert!(
-        matches!(&restarted, Verdict::Fails(Objection { kind: ObjectionKind::Permanent, measured: why, .. }) if why.contains("the data loss has grown")),
-        "{restarted:?}"
-    );
+    let Verdict::Fails(Objection { kind, measured, .. }) = &restarted else {
+        panic!("{restarted:?}");
+    };
+    assert_eq!(*kind, ObjectionKind::Permanent);
+    assert!(measured.contains("the data loss has grown"), "{measured}");
 }

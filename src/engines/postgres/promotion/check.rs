@@ -35,20 +35,20 @@ pub(in crate::engines) enum PromotionCheck {
         from: String,
     },
     MostWal,
-    /// It streams from `primary`, and has replayed its latest checkpoint: any later shutdown
-    /// checkpoint is a new one.
+    /// The standby streams from `primary`, and has replayed its latest checkpoint: any later
+    /// shutdown checkpoint is a new one.
     PastCheckpoint {
         primary: String,
     },
     Disconnected,
-    /// It is the primary, with the data of this system.
+    /// The member is the primary, and its data has the system identifier `system`.
     TookOver {
         system: String,
     },
     StreamsFrom {
         primary: String,
     },
-    /// It is the primary, and all other members stream from it.
+    /// The member is the primary, and all other members stream from it.
     AllStreaming,
 }
 
@@ -69,7 +69,7 @@ impl Condition for PromotionCheck {
             }
             Self::MostWal => super::repair::has_most_wal(pod, server, all),
             Self::StreamsFrom { primary } => streams_from(pod, server, primary, all),
-            Self::PastCheckpoint { primary } => ready_to_stop_for_good(pod, server, primary, all),
+            Self::PastCheckpoint { primary } => is_past_checkpoint(pod, server, primary, all),
             Self::Disconnected => holds_if(server.streaming_from().is_none(), || {
                 format!("{pod} still receives WAL")
             }),
@@ -84,11 +84,12 @@ impl Condition for PromotionCheck {
             }
             Self::AllStreaming => Verdict::Holds,
         });
-        // A second primary must be found even if this one does not respond.
-        let standbys = all
-            .except(pod)
-            .filter(|_| matches!(self, Self::AllStreaming))
-            .map(ProbedPod::name);
+        if !matches!(self, Self::AllStreaming) {
+            return own;
+        }
+
+        // A second primary must be found even if `pod` does not respond.
+        let standbys = all.except(pod).map(ProbedPod::name);
         standbys.fold(own, |sum, name| {
             sum.and(with_server(all, name, |standby| {
                 streams_from(name, standby, pod, all)
@@ -172,6 +173,7 @@ fn restarted_as_standby(
             ))
         };
     }
+
     with_server(probed_pods, candidate, |new| {
         let lsns = (
             old.checkpoint
@@ -225,7 +227,7 @@ fn ready_to_stop(
     })
 }
 
-fn ready_to_stop_for_good(
+fn is_past_checkpoint(
     pod: &str,
     standby: &Server,
     primary: &str,

@@ -15,6 +15,7 @@ const LONG_TRANSACTION_MS: i64 = 30_000;
 pub(super) type Setting = fn(&Server) -> Option<&str>;
 
 /// Settings that must be at least as high on a standby as on its primary.
+/// <https://www.postgresql.org/docs/current/hot-standby.html#HOT-STANDBY-ADMIN>
 pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
     ("max_connections", |server| {
         server.settings.max_connections.as_deref()
@@ -154,23 +155,20 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .limit("unknown counts as unsafe"),
         ),
     }
-    let timelines = (
-        switchover.candidate.timeline(),
-        switchover.primary.timeline(),
-    );
-    if timelines.0 != timelines.1 || timelines.0.is_none() {
-        let describe = |timeline: Option<u32>| {
-            timeline.map_or_else(
-                || "an unknown timeline".to_owned(),
-                |timeline| format!("timeline {timeline}"),
-            )
+
+    let candidate_timeline = switchover.candidate.timeline();
+    let primary_timeline = switchover.primary.timeline();
+    if candidate_timeline != primary_timeline || candidate_timeline.is_none() {
+        let describe = |timeline: Option<u32>| match timeline {
+            Some(timeline) => format!("timeline {timeline}"),
+            None => "an unknown timeline".to_owned(),
         };
         objections.push(
             Rule::History
                 .permanent(format!(
                     "{name} is on {}, the primary on {}",
-                    describe(timelines.0),
-                    describe(timelines.1)
+                    describe(candidate_timeline),
+                    describe(primary_timeline)
                 ))
                 .limit("the candidate must be on the primary's timeline"),
         );
@@ -195,6 +193,7 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .limit("only a streaming standby receives all WAL when the primary shuts down"),
         );
     }
+
     let upstream = switchover
         .candidate
         .wal_receiver
@@ -228,6 +227,7 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
                 .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
         );
     }
+
     let delay = candidate
         .settings
         .recovery_min_apply_delay
@@ -273,10 +273,12 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
             );
             continue;
         };
+
         for (other, server) in &all {
             let Some(value) = number(server, *read) else {
                 continue;
             };
+
             if **other == switchover.from.pod.name && candidate_value < value {
                 objections.push(
                     Rule::Settings
@@ -298,6 +300,7 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
         }
     }
+
     let settings = &switchover.candidate.settings;
     if settings.wal_level.as_deref() == Some("minimal") {
         objections.push(
@@ -306,6 +309,7 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .limit("replication requires wal_level = replica or logical"),
         );
     }
+
     if settings.default_transaction_read_only.as_deref() != Some("off") {
         objections.push(
             Rule::Settings
@@ -333,7 +337,9 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
         .as_deref()
         .and_then(|value| value.parse::<usize>().ok());
     let used_senders = switchover.candidate.standbys.len();
-    if let Some(senders) = senders.filter(|senders| *senders < used_senders + future_standbys) {
+    if let Some(senders) = senders
+        && senders < used_senders + future_standbys
+    {
         objections.push(
             Rule::Settings
                 .permanent(format!(
@@ -343,6 +349,7 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .hint(format!("raise max_wal_senders on {name} and restart it")),
         );
     }
+
     let slots = switchover
         .candidate
         .settings
@@ -351,7 +358,9 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
         .and_then(|value| value.parse::<usize>().ok());
     let required = switchover.missing_slots().len();
     let used = switchover.candidate.slots.len();
-    if let Some(slots) = slots.filter(|slots| *slots < used + required) {
+    if let Some(slots) = slots
+        && slots < used + required
+    {
         objections.push(
             Rule::Settings
                 .permanent(format!(
@@ -363,6 +372,7 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 )),
         );
     }
+
     if switchover.host().is_none() {
         objections.push(
             Rule::Clients
@@ -370,20 +380,25 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .limit("standbys need a stable name to connect to"),
         );
     }
+
     objections.extend(check_no_backup(switchover));
     objections
 }
 
 fn check_no_backup(switchover: &Switchover<'_>) -> Vec<Objection> {
+    if !switchover.primary.is_backed_up() {
+        return Vec::new();
+    }
     let measured = format!("a base backup of {} is running", switchover.from.pod.name);
-    Vec::from_iter(switchover.primary.is_backed_up().then(|| {
+    vec![
         Rule::Backup
             .transient(measured)
-            .limit("the switchover would abort it")
-    }))
+            .limit("the switchover would abort it"),
+    ]
 }
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
+/// <https://www.postgresql.org/docs/current/warm-standby.html#SYNCHRONOUS-REPLICATION-HA>
 fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
     let names::SyncStandbys {
         setting,
@@ -395,6 +410,7 @@ fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
     if matching >= required {
         return Vec::new();
     }
+
     vec![
         Rule::MinReplicas
             .permanent(format!(
@@ -447,6 +463,7 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
     if !is_enabled || (backlog.is_none() && !is_failing) {
         return Vec::new();
     }
+
     let measured = match backlog {
         Some(files) => format!(
             "{files} WAL files are waiting to be archived on {}",
@@ -502,6 +519,7 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
             age / 1000
         ));
     }
+
     if switchover
         .candidate
         .count_sessions()
@@ -513,6 +531,7 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
             switchover.request.candidate.pod.name
         ));
     }
+
     // On the fast path, writes resume with one standby fewer until the old primary rejoins.
     match &switchover.request.restart_backoff {
         Known::Value(seconds @ 1..) if fast && switchover.request.replace_pod.is_none() => notes

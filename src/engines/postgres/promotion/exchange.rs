@@ -2,7 +2,8 @@
 //! finds it, for the new timeline.
 //!
 //! ```text
-//! before   give the candidate the slots of the primary; configure the primary's data to start as a standby
+//! before   give the candidate the slots of the primary; configure the primary's data to start as a
+//!          standby
 //! promote  once the candidate has replayed the shutdown checkpoint
 //! after    the other standbys find the primary under its old name, and follow by themselves
 //! ```
@@ -19,12 +20,11 @@ use crate::engines::postgres::server::Server;
 use crate::plan::{Check, Effect, Step};
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (from, to, request) = (
-        switchover.from,
-        &switchover.request.candidate,
-        switchover.request,
-    );
-    let (primary, candidate) = (&from.pod.name, &to.pod.name);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let request = switchover.request;
+    let primary = &from.pod.name;
+    let candidate = &to.pod.name;
     let physical = switchover
         .primary
         .slots
@@ -39,18 +39,21 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         .unwrap_or_default();
     let moves_names = [switchover.primary, switchover.candidate]
         .iter()
-        .any(|one| one.has_on_volume("synchronous_standby_names"))
+        .any(|server| server.has_on_volume("synchronous_standby_names"))
         && switchover
             .candidate
             .settings
             .synchronous_standby_names
             .as_deref()
             != Some(names);
-    let before = steps::test_restore_command(switchover)
-        .into_iter()
-        .chain(create_missing(to, switchover.candidate, slots.clone()))
-        .chain(moves_names.then(|| steps::set_synchronous_standby_names(to, names)))
-        .chain([take_place(switchover)]);
+
+    let mut before = Vec::from_iter(steps::test_restore_command(switchover));
+    before.extend(create_missing(to, switchover.candidate, slots.clone()));
+    if moves_names {
+        before.push(steps::set_synchronous_standby_names(to, names));
+    }
+
+    before.push(take_place(switchover));
     let description = format!("promote the data of {candidate} once it has all WAL");
     let promote = to.command(description, operations::PROMOTE_AFTER_SHUTDOWN.with(&[]));
     let is_attached = steps::streams_from(candidate, primary);
@@ -58,7 +61,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         objections: eligibility::exchange_objections(switchover),
         summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
         interim_notes: eligibility::interim_notes(switchover, false),
-        before: before.collect(),
+        before,
         promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
         handover: Handover {
             may_stop: vec![
@@ -80,7 +83,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
             ..Handover::default()
         },
         after: follow(request, &switchover.siblings),
-        verify_write: steps::verify_write(request, &steps::candidate_address(switchover).1),
+        verify_write: steps::verify_write(request, &steps::candidate_address(switchover).port),
         ..Promotion::default()
     }
 }
@@ -88,7 +91,8 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
 /// Turns a failover into one by exchange. The other standbys keep their settings, so the slots keep
 /// their names.
 pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
-    let (request, to) = (failover.request, &failover.request.candidate);
+    let request = failover.request;
+    let to = &failover.request.candidate;
     let slots = failover
         .siblings
         .iter()
@@ -97,14 +101,13 @@ pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
         .chain([failover.slot(&to.pod.name)])
         .filter(|name| !name.is_empty())
         .collect();
-    let clear_names = failover
-        .blocks_commits()
-        .then(|| steps::set_synchronous_standby_names(to, ""));
+    let mut before = Vec::from_iter(create_missing(to, failover.candidate, slots));
+    if failover.blocks_commits() {
+        before.push(steps::set_synchronous_standby_names(to, ""));
+    }
+
     Promotion {
-        before: create_missing(to, failover.candidate, slots)
-            .into_iter()
-            .chain(clear_names)
-            .collect(),
+        before,
         handover: Handover {
             started_when: vec![took_over(request.new_primary(), failover.candidate)],
             ..Handover::default()
@@ -119,23 +122,22 @@ fn create_missing(member: &MemberServer, server: &Server, mut slots: Vec<String>
     steps::create_slots(member, &slots)
 }
 
-/// What the template of the candidate sets is left to it: a copy on the volume would override a
-/// later change of the template.
+/// Configures the primary's data to start as a standby in the candidate's pod. Settings of the pod
+/// template are not copied: a copy on the volume would override a later change of the template.
 fn take_place(switchover: &Switchover<'_>) -> Step {
-    let (from, to, candidate) = (
-        switchover.from,
-        &switchover.request.candidate,
-        switchover.candidate,
-    );
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let candidate = switchover.candidate;
     let conninfo = if candidate.has_on_volume("primary_conninfo") {
         "copy"
     } else {
         "keep"
     };
-    let slot = candidate
-        .slot()
-        .filter(|_| candidate.has_on_volume("primary_slot_name"))
-        .unwrap_or_default();
+    let slot = if candidate.has_on_volume("primary_slot_name") {
+        candidate.slot().unwrap_or_default()
+    } else {
+        ""
+    };
     let effect = Effect::Pipe {
         from: to.process(operations::SHOW_CONNINFO.with(&[])),
         into: from.process(operations::TAKE_PLACE.with(&[conninfo, slot])),
@@ -148,16 +150,15 @@ fn take_place(switchover: &Switchover<'_>) -> Step {
 }
 
 fn took_over(primary: &MemberServer, candidate: &Server) -> Check {
-    let (name, system) = (
-        &primary.pod.name,
-        candidate.system_identifier.clone().unwrap_or_default(),
-    );
+    let name = &primary.pod.name;
+    let system = candidate.system_identifier.clone().unwrap_or_default();
     PromotionCheck::TookOver { system }.of(name, format!("{name} is the primary"))
 }
 
 fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -> Vec<Step> {
     let primary = &request.new_primary().pod.name;
-    // A standby that streams from another standby follows that one.
+    // A cascading standby gets the new timeline from its upstream standby.
+    // <https://www.postgresql.org/docs/current/warm-standby.html#CASCADING-REPLICATION>
     let is_direct = |server: &Server| {
         let upstream = server
             .primary_host
@@ -170,6 +171,7 @@ fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -
             .all(|other| Some(other.pod.name.as_str()) != upstream)
     };
     let direct = siblings.iter().filter(|(_, server)| is_direct(server));
+
     direct
         .map(|(member, _)| {
             wait_until(

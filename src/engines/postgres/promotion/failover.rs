@@ -2,15 +2,18 @@
 //! measured before the user confirms.
 //!
 //! ```text
-//! before   create replication slots on the candidate; clear synchronous_standby_names if commits would hang
+//! before   create replication slots on the candidate; clear synchronous_standby_names if commits
+//!          would hang
 //! (fence)  delete the old primary's pod, and fence the old primary
-//! promote  promote the candidate once no standby streams from the old primary and none has more WAL
+//! promote  promote the candidate once no standby streams from the old primary and none has more
+//!          WAL
 //! after    the other standbys stream from the new primary
 //! (rejoin) a helper pod rewinds or re-clones the old primary's data; only then may its pod restart
 //! ```
 
 use serde::Deserialize;
 
+use super::steps::Address;
 use super::{Failover, eligibility, names, steps};
 use crate::engine::script::probe_argv;
 use crate::engine::{
@@ -37,10 +40,8 @@ pub(super) fn measure_data_loss(
 ) -> Option<Probe> {
     let probed_pods = answers.parse(Server::read);
     let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
-    let (wal_end, timeline) = (
-        candidate.wal_end()?.to_string(),
-        candidate.timeline()?.to_string(),
-    );
+    let wal_end = candidate.wal_end()?.to_string();
+    let timeline = candidate.timeline()?.to_string();
     let argv = probe_argv(
         concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")),
         &[&wal_end, &timeline],
@@ -93,11 +94,11 @@ impl Failover<'_> {
     /// No other standby may have more WAL: it could not follow the candidate.
     pub(in crate::engines) fn check_most_advanced(&self) -> Vec<Objection> {
         let name = self.candidate_name();
-        let (Some(lsn), Some(timeline)) = (self.candidate.wal_end(), self.candidate.timeline())
-        else {
+        let Some((lsn, timeline)) = self.candidate.wal_end().zip(self.candidate.timeline()) else {
             let measured = format!("WAL position of {name} is unknown");
             return vec![Rule::NotRead.unknown(measured)];
         };
+
         let others = self.siblings.iter().filter_map(|(member, server)| {
             let other = &member.pod.name;
             match (server.timeline(), server.wal_end()) {
@@ -145,37 +146,48 @@ impl Failover<'_> {
         let number = |server: &Server, read: eligibility::Setting| {
             read(server).and_then(|value| value.parse::<i64>().ok())
         };
-        let too_low = eligibility::STANDBY_MINIMUM_SETTINGS
-            .iter()
-            .filter_map(|(setting, read)| {
-                let (candidate_value, value) =
-                    (number(self.candidate, *read)?, number(server, *read)?);
-                (value < candidate_value).then(|| {
+        let mut objections = Vec::new();
+        for (setting, read) in eligibility::STANDBY_MINIMUM_SETTINGS {
+            if let Some(candidate_value) = number(self.candidate, *read)
+                && let Some(value) = number(server, *read)
+                && value < candidate_value
+            {
+                let measured = format!(
+                    "{setting} is {value} on {other} and {candidate_value} on {}",
+                    self.candidate_name()
+                );
+                objections.push(
                     Rule::Settings
-                        .permanent(format!(
-                            "{setting} is {value} on {other} and {candidate_value} on {}",
-                            self.candidate_name()
-                        ))
+                        .permanent(measured)
                         .limit("a standby does not start with a lower value than its primary")
-                        .hint(format!("--to {other}"))
-                })
-            });
-        let ids = (&server.system_identifier, &self.candidate.system_identifier);
-        let same = matches!(ids, (Some(candidate_value), Some(other)) if candidate_value == other);
-        let differs = (!same).then(|| {
+                        .hint(format!("--to {other}")),
+                );
+            }
+        }
+
+        if server.system_identifier.is_none()
+            || server.system_identifier != self.candidate.system_identifier
+        {
             let measured = format!(
                 "system identifiers of {other} and {} do not match",
                 self.candidate_name()
             );
-            Rule::Clusters
-                .permanent(measured)
-                .limit("all members must be copies of the same primary")
-        });
+            objections.push(
+                Rule::Clusters
+                    .permanent(measured)
+                    .limit("all members must be copies of the same primary"),
+            );
+        }
+
         let has_diverged = server.timeline() < self.candidate.timeline()
             && server.wal_end() > self.candidate.wal_end();
-        let diverged = has_diverged
-            .then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));
-        too_low.chain(differs).chain(diverged).collect()
+        if has_diverged {
+            objections.push(FailedPrimary::diverged_replica(
+                other,
+                "has WAL of an older timeline",
+            ));
+        }
+        objections
     }
 
     /// Whether the standbys use replication slots.
@@ -210,6 +222,7 @@ impl Failover<'_> {
         if named.is_empty() {
             return false;
         }
+
         let is_listed = |pod: &str| {
             named
                 .iter()
@@ -224,14 +237,18 @@ impl Failover<'_> {
     }
 
     pub(super) fn promotion(&self) -> Promotion {
-        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let to = &self.request.candidate;
+        let from = self.failed_primary.pod.as_str();
         let port = self
             .candidate
             .settings
             .port
             .clone()
             .unwrap_or_else(|| "5432".to_owned());
-        let address = (to.host.clone().unwrap_or_default(), port);
+        let address = Address {
+            host: to.host.clone().unwrap_or_default(),
+            port,
+        };
         let absent: Vec<&str> = [from]
             .into_iter()
             .chain(self.request.unreachable.iter().map(PodName::as_str))
@@ -252,6 +269,7 @@ impl Failover<'_> {
                 .iter()
                 .any(|slot| slot.slot_name == *name)
         });
+
         let loss = self.data_loss();
         let mut notes =
             vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
@@ -262,6 +280,7 @@ impl Failover<'_> {
                 to.pod.name
             ));
         }
+
         if self
             .candidate
             .settings
@@ -276,41 +295,43 @@ impl Failover<'_> {
                 to.pod.name
             ));
         }
-        let retention_note = (self.uses_slots() && self.request.exchange.is_none()).then(|| {
-            format!(
+
+        let mut interim_notes = Vec::new();
+        if self.uses_slots() && self.request.exchange.is_none() {
+            interim_notes.push(format!(
                 "{} retains WAL for {} in the meantime: watch the free disk space",
                 to.pod.name,
                 list(&absent)
-            )
-        });
-        let clear_sync_standbys = self
-            .blocks_commits()
-            .then(|| steps::set_synchronous_standby_names(to, ""));
+            ));
+        }
+
+        let mut before = Vec::from_iter(steps::create_slots(to, &slots));
+        if self.blocks_commits() {
+            before.push(steps::set_synchronous_standby_names(to, ""));
+        }
+
         let mut rejoin = rejoin(from, to, self.candidate, &address, &self.slot(from));
-        if let (Some(wal_end), Known::Value(commits), false) = (
-            self.candidate.wal_end(),
-            &loss.transactions,
-            self.request.accepted_loss == Some(AcceptedLoss::Any),
-        ) {
+        if self.request.accepted_loss != Some(AcceptedLoss::Any)
+            && let Some(wal_end) = self.candidate.wal_end()
+            && let Known::Value(commits) = &loss.transactions
+        {
             rejoin
                 .operation
                 .arguments
                 .extend([wal_end.to_string(), commits.to_string()]);
         }
-        rejoin.rejoined_when.extend(
-            self.request
-                .unreachable
-                .is_empty()
-                .then(|| steps::all_stream_from(&to.pod.name)),
-        );
+
+        if self.request.unreachable.is_empty() {
+            rejoin
+                .rejoined_when
+                .push(steps::all_stream_from(&to.pod.name));
+        }
+
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
             notes,
-            interim_notes: Vec::from_iter(retention_note),
-            before: steps::create_slots(to, &slots)
-                .into_iter()
-                .chain(clear_sync_standbys)
-                .collect(),
+            interim_notes,
+            before,
             promote: vec![steps::promote_without_primary(self.request, from)],
             after: self
                 .siblings
@@ -324,7 +345,7 @@ impl Failover<'_> {
                     )
                 })
                 .collect(),
-            verify_write: steps::verify_write(self.request, &address.1),
+            verify_write: steps::verify_write(self.request, &address.port),
             loss: Some(loss),
             limit_loss: self.limit_loss(),
             rejoin: Some(rejoin),
@@ -338,10 +359,8 @@ impl Failover<'_> {
         } else {
             0
         };
-        let (timeline, limit) = (
-            self.candidate.timeline()?.to_string(),
-            limit.min(i64::MAX.unsigned_abs()).to_string(),
-        );
+        let timeline = self.candidate.timeline()?.to_string();
+        let limit = limit.min(i64::MAX.unsigned_abs()).to_string();
         let operation = operations::LIMIT_DATA_LOSS.with(&[
             self.candidate.settings.data_directory.as_deref()?,
             &timeline,
@@ -394,7 +413,8 @@ impl Failover<'_> {
             Ok(MeasuredLoss {
                 waldump_message, ..
             }) => {
-                let (pod, message) = (&self.failed_primary.pod, answer::one_line(&waldump_message));
+                let pod = &self.failed_primary.pod;
+                let message = answer::one_line(&waldump_message);
                 DataLoss::unknown(format!("end of WAL on {pod} not found: {message}"))
             }
             Err(why) => DataLoss::unknown(why),
@@ -408,7 +428,7 @@ pub(super) fn rejoin(
     from: &str,
     to: &MemberServer,
     server: &Server,
-    address: &(String, String),
+    address: &Address,
     slot: &str,
 ) -> Rejoin {
     Rejoin {
@@ -426,7 +446,7 @@ pub(super) fn rejoin(
             slot,
         ),
         input: Some(to.process(steps::conninfo(address, from))),
-        port: address.1.parse().ok(),
+        port: address.port.parse().ok(),
         timeout: RECLONE_TIMEOUT,
         why: format!("data that exists only on {from} is discarded"),
         rejoined_when: vec![steps::streams_from(from, &to.pod.name)],
@@ -481,7 +501,8 @@ pub(super) fn ready_to_promote(
     if !candidate.in_recovery {
         return Verdict::broken(format!("{pod} already accepts writes"));
     }
-    let (Some(wal_end), Some(replayed)) = (candidate.wal_end(), candidate.replay_lsn) else {
+
+    let Some((wal_end, replayed)) = candidate.wal_end().zip(candidate.replay_lsn) else {
         return Verdict::unknown(format!("WAL position of {pod} is unknown"));
     };
     let others = probed_pods.except(pod).filter(|other| other.name() != from);
@@ -508,6 +529,7 @@ pub(super) fn ready_to_promote(
             Ok(_) => {}
         }
     }
+
     // The last record is incomplete if the primary failed while sending it. It is never replayed.
     if replayed < wal_end && candidate.replay_idle != Some(true) {
         return Verdict::not_yet(format!(

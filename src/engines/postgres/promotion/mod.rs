@@ -1,10 +1,13 @@
 //! A planned switchover, without data loss, rewind or re-clone.
 //!
 //! ```text
-//! before   create replication slots on the candidate; configure the primary to restart as a standby
+//! before   create replication slots on the candidate; configure the primary to restart as a
+//!          standby
 //! fence    safe path only: shut the primary down, and wait until it has restarted as a standby
-//! promote  promote the candidate once it has all of the primary's WAL; the fast path shuts the primary down here
-//! after    the old primary and the other standbys stream from the new one; obsolete slots are dropped
+//! promote  promote the candidate once it has all of the primary's WAL; the fast path shuts the
+//!          primary down here
+//! after    the old primary and the other standbys stream from the new one; obsolete slots are
+//!          dropped
 //! ```
 
 mod check;
@@ -18,7 +21,7 @@ mod steps;
 mod unlogged;
 
 use self::names::SyncStandbys;
-pub(super) use self::steps::{create_slots, replicate_from, streams_from};
+pub(super) use self::steps::{Address, create_slots, replicate_from, streams_from};
 use super::Server;
 use super::topology::{Details, read_pods};
 use crate::engine::replication::{self, Replication};
@@ -104,6 +107,7 @@ impl Switchover<'_> {
                 ),
             );
         }
+
         match self.request.path {
             SwitchoverPath::Safe => (
                 false,
@@ -165,47 +169,48 @@ impl Switchover<'_> {
         })
     }
 
-    fn promotion(&self) -> Promotion {
-        let (fast, why) = self.choose_path();
+    /// Describes the write pause, and counts the steps after the promotion that commits wait for.
+    fn write_pause(&self, fast: bool) -> (String, usize) {
         let SyncStandbys {
             required,
             siblings,
             old_primary,
             ..
         } = self.future_sync_standbys();
-        let (pause, steps_until_commits) = if !fast {
-            (
-                self.describe_write_pause(),
-                if required > old_primary {
-                    self.siblings.len() + 1
-                } else {
-                    0
-                },
-            )
-        } else if required == 0 {
-            ("for about half a second".to_owned(), 0)
-        } else {
-            let reconnected = usize::from(self.request.replace_pod.is_some()) + self.siblings.len();
-            if required <= siblings {
-                (
-                    "until the synchronous standbys have reconnected, about 2 s".to_owned(),
-                    reconnected,
-                )
-            } else if self.request.replace_pod.is_some() {
-                (
-                    format!(
-                        "for a synchronous standby until {} has a new pod, about 10 s",
-                        self.from.pod.name
-                    ),
-                    reconnected + 1,
-                )
+        if !fast {
+            let steps = if required > old_primary {
+                self.siblings.len() + 1
             } else {
-                (
-                    format!("for a synchronous standby {}", self.describe_write_pause()),
-                    reconnected + 1,
-                )
-            }
+                0
+            };
+            return (self.describe_write_pause(), steps);
+        }
+        if required == 0 {
+            return ("for about half a second".to_owned(), 0);
+        }
+
+        let replaces_pod = self.request.replace_pod.is_some();
+        let reconnected = usize::from(replaces_pod) + self.siblings.len();
+        if required <= siblings {
+            let pause = "until the synchronous standbys have reconnected, about 2 s";
+            return (pause.to_owned(), reconnected);
+        }
+
+        // Commits also need the old primary as a synchronous standby.
+        let until = if replaces_pod {
+            format!("until {} has a new pod, about 10 s", self.from.pod.name)
+        } else {
+            self.describe_write_pause()
         };
+        (
+            format!("for a synchronous standby {until}"),
+            reconnected + 1,
+        )
+    }
+
+    fn promotion(&self) -> Promotion {
+        let (fast, why) = self.choose_path();
+        let (pause, steps_until_commits) = self.write_pause(fast);
         Promotion {
             // Build the steps even if a safety check fails: the user can override it.
             objections: eligibility::objections(self),
@@ -221,7 +226,7 @@ impl Switchover<'_> {
             }],
             after: steps::after(self, fast),
             steps_until_commits,
-            verify_write: steps::verify_write(self.request, &steps::candidate_address(self).1),
+            verify_write: steps::verify_write(self.request, &steps::candidate_address(self).port),
             in_one_batch: true,
             records_safe_restart: !self.request.restart_is_safe,
             ..Promotion::default()

@@ -10,9 +10,9 @@ pub(super) struct SyncStandbys {
     pub(super) setting: String,
     /// How many must confirm a commit.
     pub(super) required: usize,
-    /// How many of the other standbys it names.
+    /// How many of the other standbys the setting names.
     pub(super) siblings: usize,
-    /// 1 if it names the old primary.
+    /// 1 if the setting names the old primary, otherwise 0.
     pub(super) old_primary: usize,
 }
 
@@ -45,7 +45,7 @@ impl Switchover<'_> {
         let is_named = |name: &str| {
             names
                 .iter()
-                .any(|one| one == "*" || one.eq_ignore_ascii_case(name))
+                .any(|listed| listed == "*" || listed.eq_ignore_ascii_case(name))
         };
         let connected = self
             .primary
@@ -55,6 +55,7 @@ impl Switchover<'_> {
         let siblings = connected
             .filter(|name| self.application_name() != Some(*name) && is_named(name))
             .count();
+
         SyncStandbys {
             required: if names.is_empty() {
                 0
@@ -69,7 +70,8 @@ impl Switchover<'_> {
 
     /// Returns the old primary's `application_name` as a standby, in the style of the candidate's.
     pub(super) fn old_primary_application_name(&self) -> String {
-        let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
+        let old = &self.from.pod.name;
+        let new = &self.request.candidate.pod.name;
         match self.application_name() {
             Some(name) if name == new.replace('-', "_") => old.replace('-', "_"),
             Some(_) | None => old.clone(),
@@ -125,7 +127,8 @@ impl Switchover<'_> {
     /// Returns the host name under which standbys reach the candidate. It has the domain that the
     /// candidate uses for its primary, so that certificates match.
     pub(super) fn host(&self) -> Option<String> {
-        let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
+        let old = &self.from.pod.name;
+        let new = &self.request.candidate.pod.name;
         let upstream = self
             .candidate
             .wal_receiver
@@ -201,6 +204,7 @@ fn replace_standby_name(setting: &str, from: &str, to: &str) -> String {
 }
 
 /// Lists the names in a `synchronous_standby_names` value; `*` matches every standby.
+/// <https://www.postgresql.org/docs/current/runtime-config-replication.html#GUC-SYNCHRONOUS-STANDBY-NAMES>
 pub(super) fn parse_standby_names(setting: &str) -> Vec<String> {
     let list = match setting.split_once('(') {
         Some((_, rest)) => rest.trim_end().trim_end_matches(')'),

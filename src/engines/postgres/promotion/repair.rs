@@ -2,6 +2,7 @@
 
 use super::check::is_streaming_from;
 use super::eligibility::check_replay_active;
+use super::steps::Address;
 use super::{PromotionCheck, failover, steps};
 use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
@@ -15,7 +16,8 @@ pub(in crate::engines::postgres) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
 ) -> Option<Promotion> {
-    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let to = &request.primary;
+    let name = request.primary.pod.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let (primary, standbys) = request.read_all(&probed_pods)?;
     let (diverged, standbys): (Vec<_>, Vec<_>) = standbys.into_iter().partition(|(_, server)| {
@@ -48,6 +50,7 @@ pub(in crate::engines::postgres) fn repair(
     {
         return Some(repair);
     }
+
     if primary.in_recovery {
         let all = standbys.iter().copied().chain([(to, primary)]);
         let upstreams = all.filter_map(|(member, server)| {
@@ -77,6 +80,7 @@ pub(in crate::engines::postgres) fn repair(
             vec![most_wal],
         ));
     }
+
     let slot = |server: &Server| {
         server
             .settings
@@ -86,6 +90,7 @@ pub(in crate::engines::postgres) fn repair(
     };
     let has_slot =
         |server: &Server, name: &str| server.slots.iter().any(|slot| slot.slot_name == name);
+
     // Only slots named after members: the names become part of statements.
     let member_slots: Vec<String> = answers
         .pods
@@ -94,7 +99,10 @@ pub(in crate::engines::postgres) fn repair(
         .collect();
     let missing = detached.iter().map(|(_, server)| slot(server));
     let mut missing: Vec<String> = missing.filter(|name| member_slots.contains(name)).collect();
-    let address = (to.host.clone()?, primary.settings.port.clone()?);
+    let address = Address {
+        host: to.host.clone()?,
+        port: primary.settings.port.clone()?,
+    };
     if let Some(fenced) = request.fenced {
         let uses_slots = standbys
             .iter()
@@ -111,6 +119,7 @@ pub(in crate::engines::postgres) fn repair(
         ));
         missing.extend(slot);
     }
+
     missing.retain(|name| !has_slot(primary, name));
     repair.after.push(steps::keep_as_primary(to));
     repair.after.extend(steps::create_slots(to, &missing));

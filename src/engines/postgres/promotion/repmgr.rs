@@ -1,11 +1,12 @@
-//! A switchover under repmgr. Its own one needs SSH, so repmgrd is made to elect the candidate when
-//! the primary has shut down.
+//! A switchover under repmgr. `repmgr standby switchover` needs SSH, so repmgrd is made to elect
+//! the candidate when the primary has shut down.
 //!
 //! ```text
 //! before   every repmgrd is active, and prefers the candidate; the proxy knows the candidate
 //! (down)   the primary shuts down cleanly, and its member cannot start
 //! promote  repmgrd promotes the candidate
-//! after    the old primary starts again, and its start script makes it a standby; a write through the proxy succeeds
+//! after    the old primary starts again, and its start script makes it a standby; a write through
+//!          the proxy succeeds
 //! ```
 
 use super::check::PromotionCheck;
@@ -37,13 +38,12 @@ pub(super) fn is_active(answers: &ProbeAnswers<'_>) -> bool {
 }
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (
-        switchover.request,
-        switchover.from,
-        &switchover.request.candidate,
-    );
-    let (primary, candidate) = (&from.pod.name, &to.pod.name);
-    let port = steps::candidate_address(switchover).1;
+    let request = switchover.request;
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let primary = &from.pod.name;
+    let candidate = &to.pod.name;
+    let port = steps::candidate_address(switchover).port;
     let reading = |effect| {
         Step::idempotent(
             effect,
@@ -100,6 +100,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
             ELECTION_TIMEOUT,
         )
     });
+
     Promotion {
         objections: eligibility::manager_objections(switchover),
         summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that \

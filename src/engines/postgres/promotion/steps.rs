@@ -14,13 +14,21 @@ const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it
 /// by minutes.
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>
 pub(super) const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the shutdown and of the promotion.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Timeout until a standby streams from a new primary: it retries every 5 s.
+/// <https://www.postgresql.org/docs/current/runtime-config-replication.html#GUC-WAL-RETRIEVE-RETRY-INTERVAL>
 pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
+
+/// Where standbys connect to a primary.
+pub(in crate::engines::postgres) struct Address {
+    pub(in crate::engines::postgres) host: String,
+    pub(in crate::engines::postgres) port: String,
+}
 
 /// The steps while the old primary still accepts writes.
 pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
@@ -34,6 +42,9 @@ pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
 
 /// The promotion runs the candidate's `restore_command` while writes pause.
 pub(super) fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
+    if switchover.candidate.has_restore_command != Some(true) {
+        return None;
+    }
     let to = &switchover.request.candidate;
     let description = format!(
         "check that restore_command of {} ends within 2 s",
@@ -43,15 +54,13 @@ pub(super) fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> 
     let undo = Undo::NotNeeded {
         why: "it only asks for a file that does not exist".to_owned(),
     };
-    (switchover.candidate.has_restore_command == Some(true)).then(|| {
-        step(
-            effect,
-            AppliedWhen::Idempotent,
-            Vec::new(),
-            undo,
-            SETTING_TIMEOUT,
-        )
-    })
+    Some(step(
+        effect,
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        undo,
+        SETTING_TIMEOUT,
+    ))
 }
 
 /// Creates the slots that the future standbys need on the candidate.
@@ -67,6 +76,7 @@ pub(in crate::engines::postgres) fn create_slots(
     if names.is_empty() {
         return None;
     }
+
     let arguments: Vec<&str> = names.iter().map(String::as_str).collect();
 
     let describe = |verb: &str| {
@@ -123,13 +133,12 @@ pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) ->
 
 /// Configures the primary to restart as a standby of the candidate.
 fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let show = operations::SHOW_CONNINFO.with(&[]);
-    let (host, port) = candidate_address(switchover);
-    let (name, slot) = (
-        switchover.old_primary_application_name(),
-        switchover.old_primary_slot().unwrap_or_default(),
-    );
+    let Address { host, port } = candidate_address(switchover);
+    let name = switchover.old_primary_application_name();
+    let slot = switchover.old_primary_slot().unwrap_or_default();
     let path = if fast { "fast" } else { "safe" };
     let configure = operations::CONFIGURE_STANDBY.with(&[&host, &port, &name, &slot, path]);
     let effect = Effect::Pipe {
@@ -159,19 +168,23 @@ pub(super) fn restore_primary(from: &MemberServer) -> Undo {
 }
 
 /// Returns the candidate's host and port for its future standbys.
-pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String) {
+pub(super) fn candidate_address(switchover: &Switchover<'_>) -> Address {
     let port = switchover
         .candidate
         .settings
         .port
         .clone()
         .unwrap_or_else(|| "5432".to_owned());
-    (switchover.host().unwrap_or_default(), port)
+    Address {
+        host: switchover.host().unwrap_or_default(),
+        port,
+    }
 }
 
 /// Shuts the primary down, and waits until it has restarted as a standby.
 pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let started = switchover.primary.started.unwrap_or_default().to_string();
     let description = format!(
         "{} is a standby and {} has all of its WAL",
@@ -200,26 +213,26 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
         Undo::NotNeeded { why },
         REJOIN_TIMEOUT,
     );
+
     // Writes are paused, and without a back-off the container restarts faster than a new pod.
-    match switchover
-        .request
-        .replace_pod
-        .clone()
-        .filter(|_| switchover.request.restart_backoff.value() != Some(&0))
-    {
-        Some(replace) => vec![
-            Step {
-                ensures: Vec::new(),
-                ..stop.clone()
-            },
-            Step {
-                ensures: stop.ensures,
-                timeout: stop.timeout,
-                ..replace
-            },
-        ],
-        None => vec![stop],
+    if switchover.request.restart_backoff.value() == Some(&0) {
+        return vec![stop];
     }
+
+    let Some(replace) = switchover.request.replace_pod.clone() else {
+        return vec![stop];
+    };
+    vec![
+        Step {
+            ensures: Vec::new(),
+            ..stop.clone()
+        },
+        Step {
+            ensures: stop.ensures,
+            timeout: stop.timeout,
+            ..replace
+        },
+    ]
 }
 
 /// Promotes the candidate, which has all WAL already.
@@ -252,7 +265,8 @@ pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str
 /// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's
 /// WAL.
 pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let effect = Effect::Coordinate {
         waiter: to.process(operations::PROMOTE_AT_WAL_END.with(&[])),
         trigger: from.process(operations::STOP_ON_REQUEST.with(&[])),
@@ -265,6 +279,7 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
         "{} is the primary and {} streams from it",
         from.pod.name, to.pod.name
     );
+
     promote_step(
         to,
         &from.pod.name,
@@ -298,6 +313,7 @@ pub(super) fn promote_step(
         ensures: vec![is_standby],
     };
     let why = format!("promote {from} to switch back");
+
     Step {
         when: When::Always,
         requires,
@@ -319,19 +335,18 @@ pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
     let address = candidate_address(switchover);
     let to = &switchover.request.candidate.pod.name;
     let siblings = switchover.siblings.iter();
-    // On the fast path, clients were redirected before the shutdown.
-    let disconnect = || {
-        Some(
+    let mut steps = Vec::new();
+    if fast {
+        // No client is left to disconnect: all were redirected before the shutdown.
+        steps.extend(switchover.request.replace_pod.clone());
+    } else {
+        steps.push(
             switchover
                 .from
                 .disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[])),
-        )
-    };
-    let mut steps = Vec::from_iter(if fast {
-        switchover.request.replace_pod.clone()
-    } else {
-        disconnect()
-    });
+        );
+    }
+
     steps.extend(siblings.map(|(member, server)| {
         replicate_from(member, to, &address, server.slot().unwrap_or_default())
     }));
@@ -348,13 +363,13 @@ pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
 pub(in crate::engines::postgres) fn replicate_from(
     member: &MemberServer,
     to: &str,
-    (host, port): &(String, String),
+    address: &Address,
     slot: &str,
 ) -> Step {
     step(
         member.command(
             format!("make {} replicate from {to}", member.pod.name),
-            operations::CHANGE_PRIMARY.with(&[host, port, slot]),
+            operations::CHANGE_PRIMARY.with(&[&address.host, &address.port, slot]),
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&member.pod.name, to)],
@@ -374,7 +389,8 @@ pub(in crate::engines::postgres) fn streams_from(pod: &str, primary: &str) -> Ch
 
 /// Waits for the old primary to restart as a standby; if it accepts writes, it is stopped.
 fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate.pod.name);
+    let from = switchover.from;
+    let to = &switchover.request.candidate.pod.name;
     step(
         from.poll(
             format!("wait for {} to restart as a standby of {to}", from.pod.name),
@@ -419,7 +435,12 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
     } else {
         format!(" and {}", slot_names(names))
     };
-    let are_dropped = (!names.is_empty()).then(|| slots_dropped(&from.pod.name, names));
+    let mut ensures = Vec::new();
+    if !names.is_empty() {
+        ensures.push(slots_dropped(&from.pod.name, names));
+    }
+
+    ensures.push(done);
     step(
         from.command(
             format!(
@@ -429,7 +450,7 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
             operation,
         ),
         AppliedWhen::Idempotent,
-        are_dropped.into_iter().chain([done]).collect(),
+        ensures,
         Undo::NotNeeded {
             why: "the switchover is complete".to_owned(),
         },
@@ -462,11 +483,11 @@ pub(super) fn write_through(to: &MemberServer, host: &str, port: &str) -> Step {
 }
 
 /// Builds the command of the helper pod that rewinds or re-clones a failed primary.
-pub(super) fn rejoin(directory: &str, (host, port): &(String, String), slot: &str) -> Operation {
-    operations::REJOIN.with(&[directory, host, port, slot])
+pub(super) fn rejoin(directory: &str, address: &Address, slot: &str) -> Operation {
+    operations::REJOIN.with(&[directory, &address.host, &address.port, slot])
 }
 
 /// Builds the command that prints the `primary_conninfo` for the standby `name`.
-pub(super) fn conninfo((host, port): &(String, String), name: &str) -> Operation {
-    operations::CONNINFO.with(&[host, port, name])
+pub(super) fn conninfo(address: &Address, name: &str) -> Operation {
+    operations::CONNINFO.with(&[&address.host, &address.port, name])
 }

@@ -1,4 +1,5 @@
 //! Unlogged tables, which are not replicated: a promotion empties them on all members.
+//! <https://www.postgresql.org/docs/current/sql-createtable.html#SQL-CREATETABLE-UNLOGGED>
 
 use crate::engine::script::probe_argv;
 use crate::engine::{MemberServer, ProbeAnswers, answer};

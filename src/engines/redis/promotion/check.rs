@@ -30,8 +30,8 @@ pub(in crate::engines::redis) enum PromotionCheck {
     ReplicatesFrom {
         master: String,
     },
-    /// With its replication ID, offset and run ID when the plan was made. The planner knows this
-    /// code and `minimum`.
+    /// The member still has its data. The fields are its replication ID, offset and run ID when the
+    /// plan was made. The planner depends on the names of this check and of `minimum`.
     HasData {
         id: String,
         minimum: String,
@@ -40,7 +40,7 @@ pub(in crate::engines::redis) enum PromotionCheck {
     MostAdvanced {
         from: String,
     },
-    /// It has loaded some keys, unless `minimum` is 0.
+    /// The member has loaded some keys, unless `minimum` is 0.
     Loaded {
         minimum: String,
     },
@@ -53,7 +53,7 @@ pub(in crate::engines::redis) enum PromotionCheck {
         priority: String,
         sentinel: Option<String>,
     },
-    /// The planner knows this code.
+    /// The planner depends on the name of this check.
     ReportedAsMaster {
         sentinel: Option<String>,
         only: Option<Only>,
@@ -131,8 +131,10 @@ pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
 /// Builds the check that a candidate has not restarted without its data: its replicas would resync
 /// from it.
 pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
-    let (pod, process) = (&member.pod.name, server.run_id.clone().unwrap_or_default());
-    let (id, minimum) = (server.replication_id.clone(), server.offset.to_string());
+    let pod = &member.pod.name;
+    let process = server.run_id.clone().unwrap_or_default();
+    let id = server.replication_id.clone();
+    let minimum = server.offset.to_string();
     PromotionCheck::HasData {
         id,
         minimum,
@@ -143,17 +145,16 @@ pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
 
 /// Builds the check that a member has started with the files of the server that was `saved`.
 pub(super) fn has_loaded(member: &MemberServer, saved: &Server) -> Check {
-    let (pod, minimum) = (
-        &member.pod.name,
-        saved.keys.value().copied().unwrap_or_default().to_string(),
-    );
+    let pod = &member.pod.name;
+    let minimum = saved.keys.value().copied().unwrap_or_default().to_string();
     PromotionCheck::Loaded { minimum }.of(pod, format!("{pod} has loaded the data"))
 }
 
 /// Builds the check that all members are replicas, and that none is ahead of this one, except for
 /// those whose data is discarded.
 pub(super) fn has_highest_offset(member: &MemberServer, discarded: &[&str]) -> Check {
-    let (pod, discarded) = (&member.pod.name, discarded.join(" "));
+    let pod = &member.pod.name;
+    let discarded = discarded.join(" ");
     PromotionCheck::HighestOffset { discarded }
         .of(pod, format!("no member is a master or ahead of {pod}"))
 }
@@ -169,7 +170,8 @@ pub(super) fn has_priority(member: &MemberServer, priority: &str) -> Check {
 
 /// Builds the check that all sentinels would promote a member first.
 pub(super) fn sentinels_prefer(member: &MemberServer, priority: &str) -> Check {
-    let (pod, priority) = (&member.pod.name, priority.to_owned());
+    let pod = &member.pod.name;
+    let priority = priority.to_owned();
     PromotionCheck::Preferred {
         priority,
         sentinel: None,
@@ -202,7 +204,8 @@ pub(super) fn sentinel_reports_master(member: &MemberServer, sentinel: &str) -> 
 
 /// Builds the check that no sentinel that responds reports another master, or runs a failover.
 pub(super) fn is_not_being_replaced(member: &MemberServer) -> Check {
-    let (pod, only) = (&member.pod.name, Some(Only::Responding));
+    let pod = &member.pod.name;
+    let only = Some(Only::Responding);
     PromotionCheck::ReportedAsMaster {
         sentinel: None,
         only,
@@ -266,7 +269,7 @@ fn judge_sentinels(
     probed_pods: &ProbedPods<'_>,
     judge: impl Fn(&MonitoredMaster) -> Result<(), String>,
 ) -> Verdict {
-    let one = |probed: &ProbedPod<'_>| {
+    let judge_pod = |probed: &ProbedPod<'_>| {
         let not_yet = |why: String| Verdict::not_yet(format!("{} {why}", probed.sentinel_name()));
         match probed.sentinel_views() {
             // A failover makes the servers drop the connections by which sentinels in other pods
@@ -287,7 +290,7 @@ fn judge_sentinels(
     let selected = probed_pods
         .iter()
         .filter(|probed| named.is_none_or(|named| probed.name() == named));
-    selected.map(one).fold(Verdict::Holds, Verdict::and)
+    selected.map(judge_pod).fold(Verdict::Holds, Verdict::and)
 }
 
 fn is_preferred(
@@ -310,16 +313,13 @@ fn is_preferred(
 }
 
 fn judge_priority(probed: &ProbedPod<'_>, priority: &str) -> Verdict {
-    let other = probed
-        .server()
-        .and_then(|server| server.priority)
-        .filter(|own| own.to_string() != priority);
-    other.map_or(Verdict::Holds, |own| {
-        Verdict::broken(format!(
+    match probed.server().and_then(|server| server.priority) {
+        Some(own) if own.to_string() != priority => Verdict::broken(format!(
             "replica-priority of {} is {own} again: the sentinels may promote another replica",
             probed.name()
-        ))
-    })
+        )),
+        Some(_) | None => Verdict::Holds,
+    }
 }
 
 fn reports_master(probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result<(), String> {
@@ -374,7 +374,10 @@ fn judge_promoted(probed: &ProbedPod<'_>, from: &str, probed_pods: &ProbedPods<'
 /// A restart ends the fence, and so does `min-replicas-max-lag 0`: the server then no longer counts
 /// its good replicas.
 fn judge_fenced(probed: &ProbedPod<'_>) -> Verdict {
-    let Some(master) = probed.server().filter(|_| probed.is_master()) else {
+    if !probed.is_master() {
+        return Verdict::Holds;
+    }
+    let Some(master) = probed.server() else {
         return Verdict::Holds;
     };
     match &master.min_replicas {
@@ -457,6 +460,7 @@ fn judge_replicates_from(
 
 /// A restart changes the run ID and the replication ID. An RDB file keeps the old ID, but it may be
 /// older than the data of the others.
+/// <https://redis.io/docs/latest/operate/oss_and_stack/management/replication/#replication-id-explained>
 fn judge_has_data(
     pod: &str,
     server: &Server,
@@ -476,10 +480,8 @@ fn judge_has_data(
             .as_ref()
             .is_some_and(|(previous, end)| previous == id && Some(*end) > newest);
     let is_same_process = server.run_id.as_deref() == Some(process);
-    if is_same_process
-        || has_history
-        || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0)
-    {
+    let has_loaded_aof = server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0);
+    if is_same_process || has_history || has_loaded_aof {
         return Verdict::Holds;
     }
     Verdict::broken(format!(
@@ -524,7 +526,8 @@ fn judge_most_advanced(
     if candidate.upstream.is_none() {
         return Verdict::broken(format!("{pod} is a master already"));
     }
-    let one = |other: &ProbedPod<'_>| {
+
+    let judge_pod = |other: &ProbedPod<'_>| {
         let name = other.name();
         match &other.server {
             Err(why) => Verdict::unknown(format!("{name} does not respond ({why})")),
@@ -545,6 +548,7 @@ fn judge_most_advanced(
             },
         }
     };
+
     // In a cluster, only the replicas of the same master count.
     let master = |probed: &ProbedPod<'_>| probed.node().and_then(|node| node.master.clone());
     let in_same_shard =
@@ -552,7 +556,7 @@ fn judge_most_advanced(
     probed_pods
         .except(from)
         .filter(in_same_shard)
-        .map(one)
+        .map(judge_pod)
         .fold(Verdict::Holds, Verdict::and)
 }
 

@@ -1,4 +1,5 @@
 //! Switchover in a Redis Cluster: a replica replaces the master of its slots.
+//! <https://redis.io/docs/latest/commands/cluster-failover/>
 
 use super::Switchover;
 use super::check::{is_master, replicates_from};
@@ -19,7 +20,9 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     if !objections.is_empty() {
         return Promotion::refused(objections);
     }
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let served = switchover
         .probed_pod(from)
         .and_then(|probed| probed.node())
@@ -45,6 +48,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         undo,
         timeout: STEP_TIMEOUT,
     };
+
     Promotion {
         summary: format!(
             "no data loss; writes to {served} pause until {} has caught up",
@@ -89,6 +93,7 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
                 .limit("a majority of masters must elect the new one"),
         );
     }
+
     let failing: Vec<String> = view
         .nodes
         .values()
@@ -102,6 +107,7 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
                 .limit("all nodes must be healthy during a switchover"),
         );
     }
+
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
@@ -111,6 +117,7 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
                 .limit("slots must not be migrated during a switchover"),
         );
     }
+
     let name = &switchover.request.candidate.pod.name;
     match &switchover.candidate.upstream {
         None => objections.push(Rule::NoReplica.permanent(format!("{name} is a master"))),

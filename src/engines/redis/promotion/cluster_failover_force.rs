@@ -4,6 +4,7 @@
 //! A majority of masters must vote for the replica. The old master learns from them that another
 //! node serves its slots, and becomes its replica. So its pod is deleted only after the promotion,
 //! and may start again immediately.
+//! <https://redis.io/docs/latest/commands/cluster-failover/>
 
 use super::Failover;
 use super::check::{pod_replicates_from, replicates_from};
@@ -31,10 +32,9 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     if !objections.is_empty() {
         return Promotion::refused(objections);
     }
-    let (to, from) = (
-        &failover.request.candidate,
-        failover.failed_primary.pod.as_str(),
-    );
+
+    let to = &failover.request.candidate;
+    let from = failover.failed_primary.pod.as_str();
     let description = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
     let promote = failover.promote(
         to.command(description, operations::CLUSTER_FAILOVER_FORCE.with(&[])),
@@ -45,6 +45,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         .into_iter()
         .chain(shard_siblings(failover).map(|(member, _)| replicates_from(member, to)))
         .collect();
+
     Promotion {
         notes: vec![
             "the nodes redirect cluster clients to the new master".to_owned(),
@@ -81,14 +82,13 @@ fn candidate_pod<'s>(failover: &'s Failover<'_>) -> Option<&'s ProbedPod<'s>> {
 }
 
 fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection> {
-    let (name, from) = (
-        &failover.request.candidate.pod.name,
-        failover.failed_primary.pod.as_str(),
-    );
+    let name = &failover.request.candidate.pod.name;
+    let from = failover.failed_primary.pod.as_str();
     let master = candidate_pod(failover).and_then(|candidate| candidate.node()?.master.as_deref());
     let Some(entry) = master.and_then(|master| view.nodes.get(master)) else {
         return vec![Rule::NoReplica.permanent(format!("{name} is a master"))];
     };
+
     // A node without a pod counts as the failed master: its pod may have been deleted or recreated.
     let is_failed_primary = view
         .probed_pod(entry)
@@ -102,6 +102,7 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
             "a replica can replace only its own master, and the failed one is {from}"
         ))];
     }
+
     let mut objections = failover.check_replica(&failover.request.candidate, failover.candidate);
     objections.extend(failover.check_most_advanced(shard_siblings(failover)));
     objections.extend(check_majority(view));
@@ -125,14 +126,15 @@ fn check_majority(view: &ClusterView<'_>) -> Option<Objection> {
                 .probed_pod(entry)
                 .is_none_or(|probed| probed.node().is_some())
     };
-    let (all, voting) = (
-        view.serving_masters().count(),
-        view.serving_masters().filter(can_vote).count(),
-    );
-    (!is_majority(voting, all)).then(|| {
+    let all = view.serving_masters().count();
+    let voting = view.serving_masters().filter(can_vote).count();
+    if is_majority(voting, all) {
+        return None;
+    }
+    Some(
         Rule::Manager
             .permanent(format!("{voting} of {all} masters can vote"))
             .limit("a majority of masters must elect the new one")
-            .hint(TAKEOVER_HINT)
-    })
+            .hint(TAKEOVER_HINT),
+    )
 }

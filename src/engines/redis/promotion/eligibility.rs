@@ -81,7 +81,10 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             );
             continue;
         };
-        objections.extend((!upstream.read_only).then(|| writable_replica(member)));
+
+        if !upstream.read_only {
+            objections.push(writable_replica(member));
+        }
         if !upstream.is_up || upstream.is_syncing {
             let state = if upstream.is_syncing {
                 "is syncing from its master"
@@ -109,7 +112,8 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-/// What clients write to a replica is acknowledged, and lost with its next sync.
+/// A writable replica acknowledges writes, and loses them with its next full sync.
+/// <https://redis.io/docs/latest/operate/oss_and_stack/management/replication/#read-only-replica>
 pub(super) fn writable_replica(member: &MemberServer) -> Objection {
     Rule::TwoPrimaries
         .permanent(format!(
@@ -136,16 +140,16 @@ pub(super) fn listed_candidate<'c>(switchover: &'c Switchover<'_>) -> Option<&'c
         .followers
         .iter()
         .filter(|follower| probed.is_host(&follower.host));
-    listed
-        .next()
-        .filter(|follower| own.contains(&Some(&follower.host)) && listed.next().is_none())
+    let follower = listed.next()?;
+    if !own.contains(&Some(&follower.host)) || listed.next().is_some() {
+        return None;
+    }
+    Some(follower)
 }
 
 fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (from, to) = (
-        &switchover.from.pod.name,
-        &switchover.request.candidate.pod.name,
-    );
+    let from = &switchover.from.pod.name;
+    let to = &switchover.request.candidate.pod.name;
     let rule = "the master must list the candidate as online, with its replication offset";
     let measured = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
@@ -203,43 +207,46 @@ pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<
     let Some(candidate) = probed_pods.named(name).and_then(ProbedPod::server) else {
         return Vec::new();
     };
+
     let copies = probed_pods
         .iter()
         .filter_map(|probed| Some((probed.name(), probed.server()?)));
     let mut copies = copies.filter(|(_, server)| server.replication_id == candidate.replication_id);
-    let memory = candidate.memory_limit.and_then(|limit| {
-        let larger = copies.clone().find(|(_, server)| {
-            server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit)
-        });
-        // The replica of a full cache is always a little above the limit.
-        let used = candidate
-            .memory_used
-            .filter(|used| *used > limit.saturating_add(limit / 10));
-        let than = used
-            .map(|used| format!("its {} of data", bytes(used)))
-            .or(larger.map(|(master, _)| format!("on {master}")))?;
-        Some((
-            format!("maxmemory of {name} is {}, less than {than}", bytes(limit)),
-            "as the master, it would evict keys or refuse writes",
-        ))
-    });
-    let level = |server: &Server| (server.has_aof, server.persists == Known::Value(true));
-    let persistence = copies
-        .find(|(_, server)| level(server) > level(candidate))
-        .map(|(other, server)| {
-            let setting = if server.has_aof { "appendonly" } else { "save" };
-            (
-                format!("{setting} is off on {name}, but not on {other}"),
-                "after a restart of the new master, all members would resync to older data",
-            )
-        });
-    let refuse = |(measured, rule)| {
+    let refuse = |measured: String, rule: &str| {
         Rule::Durability
             .permanent(measured)
             .limit(rule)
             .hint(format!("change it on {name} with `CONFIG SET`"))
     };
-    memory.into_iter().chain(persistence).map(refuse).collect()
+    let mut objections = Vec::new();
+
+    if let Some(limit) = candidate.memory_limit {
+        let larger_master = copies.clone().find(|(_, server)| {
+            server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit)
+        });
+        // The replica of a full cache is always a little above the limit.
+        let tolerated = limit.saturating_add(limit / 10);
+        let than = match candidate.memory_used {
+            Some(used) if used > tolerated => Some(format!("its {} of data", bytes(used))),
+            Some(_) | None => larger_master.map(|(master, _)| format!("on {master}")),
+        };
+        if let Some(than) = than {
+            objections.push(refuse(
+                format!("maxmemory of {name} is {}, less than {than}", bytes(limit)),
+                "as the master, it would evict keys or refuse writes",
+            ));
+        }
+    }
+
+    let level = |server: &Server| (server.has_aof, server.persists == Known::Value(true));
+    if let Some((other, server)) = copies.find(|(_, server)| level(server) > level(candidate)) {
+        let setting = if server.has_aof { "appendonly" } else { "save" };
+        objections.push(refuse(
+            format!("{setting} is off on {name}, but not on {other}"),
+            "after a restart of the new master, all members would resync to older data",
+        ));
+    }
+    objections
 }
 
 /// After a restart with the old roles, all members would resync from the old master.
@@ -257,19 +264,23 @@ pub(super) fn check_role_saved<'m>(
     let without: Vec<&str> = without
         .map(|(member, _)| member.pod.name.as_str())
         .collect();
-    (!without.is_empty() && !workload.keeps_role()).then(|| {
-        let measured = format!(
-            "{} {}",
-            few(&without),
-            agree(without.len(), "has no configuration file on a PVC")
-        );
+    if without.is_empty() || workload.keeps_role() {
+        return None;
+    }
+
+    let measured = format!(
+        "{} {}",
+        few(&without),
+        agree(without.len(), "has no configuration file on a PVC")
+    );
+    Some(
         Rule::RoleUndeclared
             .permanent(measured)
             .limit(
                 "a new pod must keep the role of its member: with the old roles, writes are lost",
             )
-            .hint("start the server with a configuration file on its volume")
-    })
+            .hint("start the server with a configuration file on its volume"),
+    )
 }
 
 /// Whether a file of a container is on a volume with a PVC.
@@ -282,9 +293,9 @@ pub(in crate::engines::redis) fn is_on_pvc(
         .template
         .containers
         .iter()
-        .find(|one| one.name == *container);
+        .find(|declared| declared.name == *container);
     let mounts = container
-        .map(|one| one.mounts.as_slice())
+        .map(|container| container.mounts.as_slice())
         .unwrap_or_default();
     let contains_file = |path: &str| {
         let rest = file.strip_prefix(path.trim_end_matches('/'));

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! before   the candidate writes an append-only file, if the master may read one
-//! fence    the master refuses writes until the replicas have all; the candidate saves a snapshot, if the master may read one
+//! fence    the master refuses writes until the replicas have all; the candidate saves a snapshot,
+//!          if the master may read one
 //! promote  a configuration file on the candidate's volume no longer names a master
 //! after    the replicas find the master under its old name, and resync by themselves
 //! ```
@@ -26,35 +27,23 @@ use crate::plan::{AppliedWhen, Effect, Reversal, Step, Timeout, Undo};
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
-    let (request, from, to) = (
-        switchover.request,
-        switchover.from,
-        &switchover.request.candidate,
-    );
-    let (master, candidate) = (switchover.primary, switchover.candidate);
+    let request = switchover.request;
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let master = switchover.primary;
+    let candidate = switchover.candidate;
     let mut objections = eligibility::check_replication(switchover);
     objections.extend(check_files(request, candidate).or_else(|| check_alike(switchover)));
-    // Its next start may read the other kind of file.
-    let snapshot = (!master.has_aof || !master.is_as_started).then(|| save_snapshot(to));
-    let as_replica = has_config_on_volume(request, from, master).then(|| {
-        let effect = set_master(
-            from,
-            format!(
-                "configure the data of {} to start as a replica",
-                from.pod.name
-            ),
-            Some(candidate),
-        );
-        let revert = from.poll(
-            format!("configure {} as the master", from.pod.name),
-            operations::STAY_MASTER.with(&[]),
-        );
-        Step::idempotent(
-            effect,
-            Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
-            COMMAND_TIMEOUT,
-        )
-    });
+
+    let mut fence = vec![stop_writes(switchover)];
+    // If its settings have changed since it started, the master may load either kind of file.
+    if !master.has_aof || !master.is_as_started {
+        fence.push(save_snapshot(to));
+    }
+    if has_config_on_volume(request, from, master) {
+        fence.push(configure_as_replica(from, candidate));
+    }
+
     Promotion {
         objections,
         summary: format!(
@@ -66,11 +55,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
             candidate,
             master.has_aof || !master.is_as_started,
         )],
-        fence: [stop_writes(switchover)]
-            .into_iter()
-            .chain(snapshot)
-            .chain(as_replica)
-            .collect(),
+        fence,
         promote: vec![hand_over(request, candidate)],
         restart_risk: (master.persists != Known::Value(true)).then(|| {
             format!(
@@ -93,11 +78,9 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
 
 /// The settings of the failed master are unknown, so the candidate writes both kinds of files.
 pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) -> Promotion {
-    let (request, to, from) = (
-        failover.request,
-        &failover.request.candidate,
-        failover.failed_primary.pod.as_str(),
-    );
+    let request = failover.request;
+    let to = &failover.request.candidate;
+    let from = failover.failed_primary.pod.as_str();
     objections.extend(check_files(request, failover.candidate));
     Promotion::unless_refused(objections, || Promotion {
         before: vec![prepare_files(to, failover.candidate, true)],
@@ -114,10 +97,8 @@ pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) 
 }
 
 fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Objection> {
-    let (name, limit) = (
-        &request.candidate.pod.name,
-        "the master must find the files of the candidate on its volume",
-    );
+    let name = &request.candidate.pod.name;
+    let limit = "the master must find the files of the candidate on its volume";
     match &candidate.snapshot {
         Known::Value(path)
             if is_on_pvc(request.workload, &request.new_primary().container, path) =>
@@ -138,14 +119,14 @@ fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Obj
 }
 
 fn check_alike(switchover: &Switchover<'_>) -> Option<Objection> {
-    let (master, candidate) = (switchover.primary, switchover.candidate);
-    let what = match (
-        master.snapshot == candidate.snapshot,
-        master.version.release() >= candidate.version.release(),
-    ) {
-        (true, true) => return None,
-        (false, _) => "another dir or dbfilename",
-        (_, false) => "a newer version",
+    let master = switchover.primary;
+    let candidate = switchover.candidate;
+    let what = if master.snapshot != candidate.snapshot {
+        "another dir or dbfilename"
+    } else if master.version.release() < candidate.version.release() {
+        "a newer version"
+    } else {
+        return None;
     };
     let measured = format!(
         "{} has {what} than {}",
@@ -178,6 +159,7 @@ fn prepare_files(member: &MemberServer, server: &Server, needs_aof: bool) -> Ste
             SAVE_TIMEOUT,
         );
     }
+
     let undo = Undo::NotNeeded {
         why: "it changes no setting".to_owned(),
     };
@@ -206,11 +188,10 @@ fn save_snapshot(member: &MemberServer) -> Step {
 }
 
 fn stop_writes(switchover: &Switchover<'_>) -> Step {
-    let (from, name) = (switchover.from, &switchover.from.pod.name);
-    let (fence, replicas) = (
-        FENCE_REPLICAS.to_string(),
-        switchover.replicas().count().to_string(),
-    );
+    let from = switchover.from;
+    let name = &switchover.from.pod.name;
+    let fence = FENCE_REPLICAS.to_string();
+    let replicas = switchover.replicas().count().to_string();
     let required = switchover
         .primary
         .min_replicas
@@ -255,12 +236,26 @@ fn set_master(member: &MemberServer, description: String, like: Option<&Server>)
     }
 }
 
-fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
-    let (to, name) = (&request.candidate, &request.candidate.pod.name);
-    let (description, revert) = (
-        format!("make the data of {name} that of the master"),
-        format!("keep {name} as a replica"),
+/// Makes the data of the master start as a replica, with the upstream that the candidate has now.
+fn configure_as_replica(master: &MemberServer, candidate: &Server) -> Step {
+    let name = &master.pod.name;
+    let description = format!("configure the data of {name} to start as a replica");
+    let revert = master.poll(
+        format!("configure {name} as the master"),
+        operations::STAY_MASTER.with(&[]),
     );
+    Step::idempotent(
+        set_master(master, description, Some(candidate)),
+        Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
+        COMMAND_TIMEOUT,
+    )
+}
+
+fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
+    let to = &request.candidate;
+    let name = &request.candidate.pod.name;
+    let description = format!("make the data of {name} that of the master");
+    let revert = format!("keep {name} as a replica");
     let (effect, revert) = if has_config_on_volume(request, request.new_primary(), candidate) {
         (
             set_master(to, description, None),
@@ -279,6 +274,7 @@ fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
     });
+
     Step::idempotent(
         effect,
         Undo::PointOfNoReturn {

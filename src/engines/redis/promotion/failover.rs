@@ -1,9 +1,11 @@
 //! Failover: the most advanced replica becomes the master while the old master does not respond.
 //!
 //! ```text
-//! before   check that the others can connect to the candidate, and that all can save their configuration
+//! before   check that the others can connect to the candidate, and that all can save their
+//!          configuration
 //! (fence)  stop the failed master's pod and keep it from starting
-//! promote  once no replica is connected to it, and none is ahead of the candidate, promote the candidate
+//! promote  once no replica is connected to it, and none is ahead of the candidate, promote the
+//!          candidate
 //! after    make the other replicas replicate from it
 //! (rejoin) a helper pod configures the failed master as a replica; only then may its pod restart
 //! ```
@@ -51,10 +53,14 @@ impl Failover<'_> {
     pub(super) fn is_failed_primary(&self, host: &str) -> bool {
         let name = self.failed_primary.pod.as_str();
         let pod = self.probed_pods.named(name).map(|probed| probed.pod);
-        is_at(&self.request.workload.meta.namespace, name, pod.and_then(|pod| pod.ip.as_deref()), host)
-            || pod.is_some_and(|pod| pod.is_host(host))
-// The planner has checked that the source is a member, or a Service of one.
-|| self.request.exchange.is_some() && self.probed_pods.iter().all(|other| !other.is_host(host))
+        let namespace = &self.request.workload.meta.namespace;
+        let ip = pod.and_then(|pod| pod.ip.as_deref());
+        if is_at(namespace, name, ip, host) || pod.is_some_and(|pod| pod.is_host(host)) {
+            return true;
+        }
+
+        // In an exchange, the planner has checked that the source is a member, or a Service of one.
+        self.request.exchange.is_some() && self.probed_pods.iter().all(|other| !other.is_host(host))
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
@@ -79,6 +85,7 @@ impl Failover<'_> {
                 );
             }
         }
+
         objections.extend(self.check_most_advanced(self.siblings.iter().copied()));
         // The failed master counts as a replica: it rejoins as one.
         objections.extend(eligibility::check_min_replicas(
@@ -92,7 +99,8 @@ impl Failover<'_> {
     /// Every replica must be disconnected from the failed master, have a complete copy, and be
     /// read-only.
     pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
-        let (name, from) = (&member.pod.name, &self.failed_primary.pod);
+        let name = &member.pod.name;
+        let from = &self.failed_primary.pod;
         let Some(upstream) = &server.upstream else {
             let measured = format!("{name} is a master");
             return vec![
@@ -101,8 +109,11 @@ impl Failover<'_> {
                     .limit("only the master may be writable"),
             ];
         };
-        let mut objections =
-            Vec::from_iter((!upstream.read_only).then(|| eligibility::writable_replica(member)));
+
+        let mut objections = Vec::new();
+        if !upstream.read_only {
+            objections.push(eligibility::writable_replica(member));
+        }
         if upstream.is_syncing {
             objections.push(
                 Rule::Replicating
@@ -140,6 +151,7 @@ impl Failover<'_> {
                 "the replication offset of {name} is unknown"
             ))];
         }
+
         let others = others.filter_map(|(member, server)| {
             let other = &member.pod.name;
             match server.is_ahead_of(self.candidate) {
@@ -180,7 +192,8 @@ impl Failover<'_> {
             self.failed_primary,
             servers,
             to,
-            (host, port),
+            host,
+            port,
         );
         let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
         let connection_tests = members
@@ -192,6 +205,7 @@ impl Failover<'_> {
             COMMAND_TIMEOUT,
         );
         promote.ensures.push(has_data(to, self.candidate));
+
         Promotion {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests
@@ -202,7 +216,7 @@ impl Failover<'_> {
                 .collect(),
             promote: vec![promote],
             restart_risk: self.restart_risk(),
-            // A promotion that was interrupted counts as done without it.
+            // An interrupted promotion counts as done even if it has not saved the role.
             after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
                 .chain(
                     members
@@ -216,16 +230,18 @@ impl Failover<'_> {
         }
     }
 
-    /// The members have the same configuration. The AOF survives the process, but its end may not
-    /// survive the node.
+    /// Returns why the failed master must not restart as the master. It is assumed to have the
+    /// candidate's settings. An AOF survives a crash of the process, but a crash of the node may
+    /// lose its last writes.
+    /// <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
     pub(super) fn restart_risk(&self) -> Option<String> {
         let from = &self.failed_primary.pod;
-        (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
-            format!(
-                "{from} would restart with older data than its replicas, and they would resync \
-                 from it"
-            )
-        })
+        if self.candidate.has_aof && self.failed_primary.node_ready {
+            return None;
+        }
+        Some(format!(
+            "{from} would restart with older data than its replicas, and they would resync from it"
+        ))
     }
 
     /// Describes the data loss, which does not depend on how the candidate is promoted.
@@ -263,17 +279,12 @@ impl Failover<'_> {
             None => "does not report when it lost its connection".to_owned(),
         };
         let name = self.candidate_name();
-        let estimate = match self
-            .candidate
-            .keys
-            .value()
-            .filter(|_| self.candidate.offset <= 1)
-        {
-            Some(keys) => format!(
+        let estimate = match self.candidate.keys.value() {
+            Some(keys) if self.candidate.offset <= 1 => format!(
                 "{name} has restarted, and has {} from its append-only file",
                 crate::phrase::count(*keys, "key")
             ),
-            None => format!(
+            Some(_) | None => format!(
                 "{name} has replicated up to offset {}, and {since}",
                 self.candidate.offset
             ),
@@ -285,7 +296,8 @@ impl Failover<'_> {
     }
 
     fn notes(&self, is_on_pvc: bool) -> Vec<String> {
-        let (to, from) = (self.candidate_name(), self.failed_primary.pod.as_str());
+        let to = self.candidate_name();
+        let from = self.failed_primary.pod.as_str();
         let rejoin_note = if is_on_pvc {
             format!(
                 "{from} resyncs from {to} when it rejoins, and discards data that exists only on \
@@ -314,11 +326,10 @@ impl Failover<'_> {
 
     /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
     pub(super) fn promote(&self, effect: Effect, timeout: Timeout) -> Step {
-        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        let (name, run_id) = (
-            &to.pod.name,
-            self.candidate.run_id.as_deref().unwrap_or_default(),
-        );
+        let to = &self.request.candidate;
+        let from = self.failed_primary.pod.as_str();
+        let name = &to.pod.name;
+        let run_id = self.candidate.run_id.as_deref().unwrap_or_default();
         let reversal = Reversal {
             effect: to.command(
                 format!("keep {name} as a replica"),
@@ -355,7 +366,8 @@ pub(super) fn rejoin<'s>(
     failed: &FailedPrimary,
     mut servers: impl Iterator<Item = &'s Server>,
     to: &MemberServer,
-    (host, port): (&str, &str),
+    host: &str,
+    port: &str,
 ) -> Promotion {
     let from = failed.pod.as_str();
     let file = servers.next().and_then(|server| server.file.as_deref());
@@ -383,14 +395,15 @@ pub(super) fn rejoin<'s>(
         rejoin,
         demote_on_return: file
             .is_none()
-            .then(|| demote((workload, from), to, host, port)),
+            .then(|| demote(workload, from, to, host, port)),
         ..Promotion::default()
     }
 }
 
 /// Makes the old master a replica as soon as it responds.
 pub(in crate::engines::redis) fn demote(
-    (set, from): (&Workload, &str),
+    set: &Workload,
+    from: &str,
     to: &MemberServer,
     host: &str,
     port: &str,
@@ -412,6 +425,7 @@ pub(in crate::engines::redis) fn demote(
         },
         REPLICATION_TIMEOUT,
     );
+
     // `kubectl apply` may have reverted the selector of a Service.
     Step {
         requires: vec![Check::Route(RouteIs::Avoiding(from.into()))],

@@ -1,4 +1,5 @@
 //! Switchover with the `FAILOVER` command of the master.
+//! <https://redis.io/docs/latest/commands/failover/>
 
 use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
@@ -25,10 +26,9 @@ fn name(member: &MemberServer) -> &str {
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
-    let address =
-        eligibility::listed_candidate(switchover).map(|row| (row.host.clone(), row.port.clone()));
+    let listed = eligibility::listed_candidate(switchover);
     let host = switchover.request.candidate.host.clone();
-    let (Some(address), Some(host)) = (address, host) else {
+    let Some((listed, host)) = listed.zip(host) else {
         if objections.is_empty() {
             objections.extend(check_dns_name(&switchover.request.candidate));
         }
@@ -37,9 +37,11 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     if !objections.is_empty() {
         return Promotion::refused(objections);
     }
-    let (from, to) = (switchover.from, &switchover.request.candidate);
-    let port = address.1.clone();
-    let mut promote = switch_master(from, to, &address);
+
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
+    let port = listed.port.clone();
+    let mut promote = switch_master(from, to, &listed.host, &port);
     promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, switchover.candidate));
     Promotion {
@@ -109,7 +111,7 @@ pub(super) fn test_config_rewrite(member: &MemberServer, operation: Operation) -
 }
 
 /// Makes the master switch roles with the candidate.
-fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
+fn switch_master(from: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let description = format!(
         "switch the master from {} to {} (FAILOVER)",
         name(from),

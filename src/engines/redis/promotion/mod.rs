@@ -1,8 +1,10 @@
 //! Switchover between a master and a replica, without data loss.
 //!
 //! ```text
-//! before   check that the old master can connect to the candidate, and that both can save their configuration
-//! promote  `FAILOVER`: the master pauses writes until the candidate has caught up, and both change their roles
+//! before   check that the old master can connect to the candidate, and that both can save their
+//!          configuration
+//! promote  `FAILOVER`: the master pauses writes until the candidate has caught up, and both change
+//!          their roles
 //! after    make all others replicate from the candidate by its stable DNS name, and save that
 //! ```
 //!
@@ -108,11 +110,13 @@ pub(super) const MANAGER: FailoverManager = FailoverManager {
     },
 };
 
-/// Sentinels in other pods that cannot be asked are seen by their connections.
+/// Refuses if sentinels in other pods monitor the servers and cannot be queried. They are detected
+/// by their connections.
 fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
     if is_managed(probed_pods) {
         return None;
     }
+
     let rule = "they would choose another master, and writes would be lost";
     probed_pods
         .iter()
@@ -195,12 +199,14 @@ pub(super) fn saved_as_master(
 ) -> Option<String> {
     let server = Server::read(
         answers.outputs,
-        answers.pods.iter().find(|one| one.name() == *pod)?,
+        answers.pods.iter().find(|member| member.name() == *pod)?,
     )
     .ok()?;
     let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
-    (names_no_master && is_on_pvc(workload, container, server.file.as_ref()?))
-        .then(|| "its configuration file has no replicaof; add that line".to_owned())
+    if !names_no_master || !is_on_pvc(workload, container, server.file.as_ref()?) {
+        return None;
+    }
+    Some("its configuration file has no replicaof; add that line".to_owned())
 }
 
 /// Returns the master of a replica's shard in a Redis Cluster.

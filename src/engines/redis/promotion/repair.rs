@@ -17,7 +17,8 @@ pub(in crate::engines::redis) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
 ) -> Option<Promotion> {
-    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let to = &request.primary;
+    let name = request.primary.pod.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let (master, replicas) = request.read_all(&probed_pods)?;
     let mut repair = Promotion::default();
@@ -33,9 +34,11 @@ pub(in crate::engines::redis) fn repair(
             fenced,
             servers,
             to,
-            (to.host.as_deref()?, port),
+            to.host.as_deref()?,
+            port,
         );
     }
+
     let needs_promotion = master.upstream.is_some();
     if needs_promotion {
         for (member, server) in replicas.iter().chain([&(to, master)]) {
@@ -76,10 +79,12 @@ pub(in crate::engines::redis) fn repair(
             ..promote
         });
     }
-    repair.after.extend(
-        (needs_promotion || request.has_leftovers)
-            .then(|| save_role(to, operations::REWRITE_CONFIG.with(&[]))),
-    );
+
+    if needs_promotion || request.has_leftovers {
+        repair
+            .after
+            .push(save_role(to, operations::REWRITE_CONFIG.with(&[])));
+    }
     for (member, server) in &replicas {
         let upstream = server.upstream.as_ref()?;
         if probed_pods.named(name)?.is_host(&upstream.host)
@@ -88,6 +93,7 @@ pub(in crate::engines::redis) fn repair(
         {
             continue;
         }
+
         if !contains(master, server) {
             let replica = &member.pod.name;
             let measured = format!(
@@ -103,6 +109,7 @@ pub(in crate::engines::redis) fn repair(
                     .under(Rule::Diverged),
             );
         }
+
         repair.after.push(replicate_from(
             member,
             to,
@@ -110,6 +117,7 @@ pub(in crate::engines::redis) fn repair(
             &upstream.port,
         ));
     }
+
     let last_step = repair
         .after
         .last_mut()

@@ -3,6 +3,7 @@
 //!
 //! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as
 //! that responds. So its pod is deleted only after the promotion, and may start again immediately.
+//! <https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/>
 
 use super::Failover;
 use super::check::{
@@ -31,9 +32,10 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let to = &failover.request.candidate;
     let mut objections = failover.objections();
     objections.extend(check_no_failover_running(failover));
+
     let siblings = failover.siblings.iter().copied();
     objections.extend(check_priorities(&to.pod.name, failover.candidate, siblings));
-    let (Some(sentinel), Some(priority)) = (usable_sentinel(failover), failover.candidate.priority)
+    let Some((sentinel, priority)) = usable_sentinel(failover).zip(failover.candidate.priority)
     else {
         let measured = format!(
             "no responding sentinel monitors {} and lists {}",
@@ -51,6 +53,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     if !objections.is_empty() {
         return Promotion::refused(objections);
     }
+
     let name = sentinel.probed.name();
     Promotion {
         notes: vec![
@@ -115,13 +118,15 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
         .find(|probed| probed.name() == failover.request.candidate.pod.name)?;
     all.iter().find_map(|probed| {
         let views = probed.sentinel_views()?.as_ref().ok()?;
-        let monitored = views
-            .first()
-            .filter(|first| views.iter().all(|view| view.name == first.name))?;
-        monitored
+        let monitored = views.first()?;
+        let has_one_master = views.iter().all(|view| view.name == monitored.name);
+        let lists_candidate = monitored
             .replicas
             .iter()
-            .find(|replica| candidate.is_host(&replica.host))?;
+            .any(|replica| candidate.is_host(&replica.host));
+        if !has_one_master || !lists_candidate {
+            return None;
+        }
         Some(Sentinel {
             probed,
             process: probed.ask_sentinel(FAILOVER, &monitored.name)?,
@@ -173,6 +178,7 @@ fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
         description,
         operation,
     };
+
     // If the old master responds again by then, the next step must still delete its pod.
     let promoted = is_promoted(to, failover.failed_primary.pod.as_str());
     Step {

@@ -25,6 +25,7 @@ use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Timeout, Undo, W
 pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The highest priority: sentinels prefer the lowest number except 0. The default is 100.
+/// <https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/#replica-selection-and-priority>
 pub(super) const HIGHEST_PRIORITY: &str = "1";
 
 /// The value of `min-replicas-to-write` that fences a master; also in `unfence.sh`.
@@ -47,13 +48,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
     objections.extend(check_sentinels(switchover));
     objections.extend(check_no_fence_left(switchover));
-    let (address, priority) = (
-        eligibility::listed_candidate(switchover),
-        switchover.candidate.priority,
-    );
-    let (Some(address), Some(priority), Some(sentinel)) =
-        (address, priority, sentinel_of_master(switchover))
-    else {
+
+    let refuse = |mut objections: Vec<Objection>| {
         if objections.is_empty() {
             let measured = format!(
                 "replica-priority of {} is unknown",
@@ -65,9 +61,20 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
                     .limit("sentinels choose the new master by priority"),
             );
         }
-        return Promotion::refused(objections);
+        Promotion::refused(objections)
     };
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let Some(address) = eligibility::listed_candidate(switchover) else {
+        return refuse(objections);
+    };
+    let Some(priority) = switchover.candidate.priority else {
+        return refuse(objections);
+    };
+    let Some(sentinel) = sentinel_of_master(switchover) else {
+        return refuse(objections);
+    };
+
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
         let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
         objections.push(
@@ -77,6 +84,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         );
         return Promotion::refused(objections);
     };
+
     let min_replicas = min_replicas.to_string();
     Promotion::unless_refused(objections, || Promotion {
         summary: format!(
@@ -99,7 +107,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
         after: vec![
-            demote(switchover, [&min_replicas, &address.host, &address.port]),
+            demote(switchover, &min_replicas, &address.host, &address.port),
             restore_priority(switchover, priority),
         ],
         ..Promotion::default()
@@ -164,7 +172,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
                 continue;
             }
         };
-        if all.is_empty() || all.len() > 1 && probed.details.sentinel.is_some() {
+        if all.is_empty() || (all.len() > 1 && probed.details.sentinel.is_some()) {
             let measured = format!("{name} monitors {} masters", all.len());
             objections.push(
                 Rule::Manager
@@ -173,6 +181,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
             );
             continue;
         }
+
         for monitored in all {
             if monitored.failover_in_progress {
                 let measured =
@@ -183,6 +192,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
                         .limit("only one failover can run at a time"),
                 );
             }
+
             if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
                 let measured = format!("{name} reports {} as the master", monitored.master.host);
                 objections.push(
@@ -191,9 +201,10 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
                         .limit("all sentinels must report the current master"),
                 );
             }
+
             match &monitored.failover_blocked {
                 Known::Value(None) => {}
-                // The plan resets it first.
+                // The plan first makes the sentinel forget its stale entries.
                 Known::Value(Some(_)) if monitored.stale_entries(switchover.probed_pods) > 0 => {}
                 Known::Value(Some(why)) => {
                     objections.push(
@@ -210,6 +221,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
         }
     }
+
     objections.dedup();
     let siblings = switchover.siblings.iter().copied();
     objections.extend(check_priorities(
@@ -237,11 +249,12 @@ pub(super) fn check_priorities<'s>(
                 .hint(hint),
         );
     }
+
     let first = HIGHEST_PRIORITY.parse().unwrap_or_default();
     let preferred_siblings = siblings.filter(|(_, server)| {
         server
             .priority
-            .is_some_and(|one| (1..=first).contains(&one))
+            .is_some_and(|priority| (1..=first).contains(&priority))
     });
     for (member, _) in preferred_siblings {
         let measured = format!(
@@ -267,6 +280,7 @@ fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step
         format!("restore replica-priority {priority} on {name}"),
         &priority.to_string(),
     );
+
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -288,7 +302,8 @@ fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step
 
 /// Makes the master refuse writes, and waits until all replicas have the last one.
 fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
-    let (from, replicas) = (switchover.from, switchover.siblings.len() + 1);
+    let from = switchover.from;
+    let replicas = switchover.siblings.len() + 1;
     let name = &from.pod.name;
     let description = format!("make {name} refuse writes (min-replicas-to-write {FENCE_REPLICAS})");
     let revert = from.command(
@@ -311,7 +326,8 @@ fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
 /// Makes a sentinel promote the candidate. All replicas must have caught up, because it may choose
 /// another one.
 fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let Process {
         pod,
         container,
@@ -322,6 +338,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
         sentinel.name, to.pod.name
     );
     let no_failover = sentinel_reports_master(from, sentinel.pod);
+
     // Writes resume only when the sentinel has aborted its failover: a later promotion would
     // discard them.
     let reversal = Reversal {
@@ -336,15 +353,14 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
         by: Box::new(reversal),
         why: format!("promote {} to switch back", from.pod.name),
     };
-    let (effect, promoted) = (
-        Effect::Command {
-            pod,
-            container,
-            description,
-            operation,
-        },
-        is_promoted(to, &from.pod.name),
-    );
+    let effect = Effect::Command {
+        pod,
+        container,
+        description,
+        operation,
+    };
+    let promoted = is_promoted(to, &from.pod.name);
+
     Step {
         requires: vec![
             is_fenced(from),
@@ -359,13 +375,17 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
 }
 
 /// Makes the old master a replica at once. The sentinels would do that only after some seconds.
-fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
+fn demote(switchover: &Switchover<'_>, min_replicas: &str, host: &str, port: &str) -> Step {
+    let from = switchover.from;
+    let to = &switchover.request.candidate;
     let description = format!(
-        "make {} replicate from {}, and restore min-replicas-to-write {}",
-        from.pod.name, to.pod.name, arguments[0]
+        "make {} replicate from {}, and restore min-replicas-to-write {min_replicas}",
+        from.pod.name, to.pod.name
     );
-    let effect = from.command(description, operations::DEMOTE_AND_UNFENCE.with(&arguments));
+    let effect = from.command(
+        description,
+        operations::DEMOTE_AND_UNFENCE.with(&[min_replicas, host, port]),
+    );
     let undo = Undo::NotNeeded {
         why: "replicas always replicate from the current master".to_owned(),
     };
@@ -374,6 +394,7 @@ fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
         is_promoted(to, &from.pod.name),
         has_data(to, switchover.candidate),
     ];
+
     Step {
         requires,
         ..step(

@@ -114,7 +114,7 @@ fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
     promotion
         .objections
         .iter()
-        .map(|one| (one.rule.code(), one.measured.as_str()))
+        .map(|objection| (objection.rule.code(), objection.measured.as_str()))
         .collect()
 }
 
@@ -161,7 +161,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
         promotion
             .objections
             .into_iter()
-            .map(|one| (one.rule.code(), one.measured))
+            .map(|objection| (objection.rule.code(), objection.measured))
             .collect()
     }
     let codes = |pod, from, to| {
@@ -318,7 +318,7 @@ fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
         promotion(&outputs, "node-0", "node-1")
             .objections
             .into_iter()
-            .map(|one| one.measured)
+            .map(|objection| objection.measured)
             .collect::<Vec<_>>()
     };
     assert_eq!(
@@ -584,7 +584,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         let objections = failover_in(&on_volumes(), outputs).objections;
         objections
             .into_iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect::<Vec<_>>()
     };
     assert_eq!(
@@ -751,7 +751,7 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
         let objections = failover(&Workload::default(), outputs, "node-0", "node-1").objections;
         objections
             .into_iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect::<Vec<_>>()
     };
     let planned = failover(
@@ -846,7 +846,8 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         .iter()
         .filter_map(|name| Some((*name, master_of(name)?)))
         .collect();
-    let (to, from) = (pairs[0].0, pairs[0].1.as_str());
+    let to = pairs[0].0;
+    let from = pairs[0].1.as_str();
     let (other, _) = pairs[1];
     let at = pods("shard")
         .into_iter()
@@ -879,7 +880,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         let objections = failover(&Workload::default(), outputs, from, to).objections;
         objections
             .into_iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect::<Vec<_>>()
     };
     let planned = failover(&Workload::default(), &failing(DOWN, &[]), from, to);
@@ -928,10 +929,8 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
 
 /// The repair around redis-0.
 fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrimary>) -> Promotion {
-    let (primary, replicas) = (
-        member_server("redis-0"),
-        replicas.iter().copied().map(member_server).collect(),
-    );
+    let primary = member_server("redis-0");
+    let replicas = replicas.iter().copied().map(member_server).collect();
     let request = RepairRequest {
         workload: &on_volumes(),
         primary,
@@ -991,7 +990,7 @@ fn a_replica_of_the_previous_master_is_attached_only_if_the_new_one_has_its_data
             planned
                 .objections
                 .iter()
-                .any(|one| one.rule == Rule::Diverged),
+                .any(|objection| objection.rule == Rule::Diverged),
             is_refused,
             "{previous_id}, {first_own_offset}"
         );
