@@ -280,6 +280,8 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
         ("db-0", 0)
     );
     proves("a dry run changes nothing, and the plan contains no secret");
+    assert!(dry.to_string().contains("once it has all WAL"), "{dry}");
+    proves("the plan promotes at the end of the WAL, without waiting for a restart");
 
     let writer = Writer::begin(&namespace, "db-2");
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes", "--verify-write"]);

@@ -1,6 +1,7 @@
 //! The commands that change PostgreSQL, or whose output another command reads.
 
 use super::pgbouncer;
+use super::promotion::wal_end::CHECKPOINT_BYTES;
 use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
@@ -8,10 +9,6 @@ use crate::plan::HELPER_INPUT;
 
 /// Seconds that the candidate waits for the end of the old primary's WAL.
 const WAL_END_TIMEOUT_SECONDS: u32 = 20;
-
-/// Size of a checkpoint record without padding: a header of 24 bytes, 2 bytes for the length, 88
-/// bytes of data. Measured on PostgreSQL 15 and 17.
-const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
 
 /// Seconds that a promotion may take.
 const PROMOTE_TIMEOUT_SECONDS: u32 = 60;

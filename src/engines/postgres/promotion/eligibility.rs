@@ -1,6 +1,6 @@
 //! Objections to promoting a standby, and notes for the plan.
 
-use super::{Switchover, names};
+use super::{Switchover, names, wal_end};
 use crate::engines::postgres::server::Server;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::bytes;
@@ -67,7 +67,7 @@ pub(super) fn manager_objections(switchover: &Switchover<'_>) -> Vec<Objection> 
 /// settings on a volume move.
 pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = manager_objections(switchover);
-    objections.extend(check_major_version(switchover.primary, 0));
+    objections.extend(wal_end::check_detectable(switchover.primary));
     if switchover.candidate.has_on_volume("max_connections") {
         objections.extend(check_settings(switchover));
     }

@@ -19,6 +19,7 @@ mod repair;
 pub(super) mod repmgr;
 mod steps;
 mod unlogged;
+pub(super) mod wal_end;
 
 use self::names::SyncStandbys;
 pub(super) use self::steps::{Address, create_slots, replicate_from, streams_from};
@@ -35,9 +36,6 @@ pub(in crate::engines) use check::PromotionCheck;
 pub(in crate::engines) use failover::describe_data_loss;
 pub(super) use repair::repair;
 pub(in crate::engines) use unlogged::check_unlogged_tables;
-
-/// Major versions on which the fast path's detection of the end of WAL was tested.
-const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;
 
 type Switchover<'a> = replication::Switchover<'a, Server>;
 pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
@@ -98,8 +96,7 @@ impl Switchover<'_> {
     /// Whether the candidate is promoted without waiting for the old primary to restart, and why.
     fn choose_path(&self) -> (bool, String) {
         let from = &self.from.pod.name;
-        let major = self.primary.major();
-        if !major.is_some_and(|major| FAST_PATH_MAJORS.contains(&major)) {
+        if wal_end::check_detectable(self.primary).is_some() {
             return (
                 false,
                 format!(

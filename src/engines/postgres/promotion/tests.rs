@@ -82,6 +82,7 @@ impl Scene {
             path,
             image,
             backoff,
+            None,
         )
     }
 
@@ -104,6 +105,7 @@ impl Scene {
             SwitchoverPath::Auto,
             "postgres:17",
             Known::Value(0),
+            None,
         )
     }
 
@@ -113,6 +115,7 @@ impl Scene {
         path: SwitchoverPath,
         image: &str,
         restart_backoff: Known<u64>,
+        exchange: Option<MemberServer>,
     ) -> Promotion {
         let mut workload = Workload::default();
         workload.template.containers = vec![ContainerSpec {
@@ -122,7 +125,7 @@ impl Scene {
             ..ContainerSpec::default()
         }];
         let request = PromotionRequest {
-            exchange: None,
+            exchange,
             proxy: None,
             workload: &workload,
             candidate: member_server("db-1"),
@@ -241,18 +244,36 @@ fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
 }
 
 #[test]
-fn the_fast_path_is_not_used_on_untested_versions() {
-    let mut scene = Scene::new();
-    for server in 0..3 {
-        scene = scene.with(server, "/settings/server_version_num", json!("180001"));
+fn the_fast_path_and_the_exchange_need_a_version_with_a_known_checkpoint_record() {
+    let cases = [
+        (json!("110022"), false),
+        (json!("120003"), true),
+        (json!("180001"), true),
+        (json!("190000"), false),
+        (Value::Null, false),
+    ];
+    for (version, is_known) in cases {
+        let mut scene = Scene::new();
+        for server in 0..3 {
+            scene = scene.with(server, "/settings/server_version_num", version.clone());
+        }
+
+        let switchover = scene.promotion(SwitchoverPath::Fast, "postgres");
+        assert_eq!(switchover.fence.is_empty(), is_known, "{version}");
+
+        let exchange = scene.promotion_by(
+            OldPrimary::Healthy(member_server("db-0")),
+            SwitchoverPath::Auto,
+            "postgres",
+            Known::Value(0),
+            Some(member_server("db-0")),
+        );
+        let is_refused = exchange
+            .objections
+            .iter()
+            .any(|objection| objection.rule == Rule::Settings);
+        assert_eq!(is_refused, !is_known, "{version}");
     }
-    assert_eq!(
-        scene
-            .promotion(SwitchoverPath::Fast, "postgres:18")
-            .fence
-            .len(),
-        1
-    );
 }
 
 #[test]
