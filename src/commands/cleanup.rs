@@ -72,13 +72,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         probe_timeout,
         snapshot: false,
     };
-    let (input, criteria) = (
-        PlanInput {
-            attachments: true,
-            ..args.engine.plan_input(&name)
-        },
-        args.engine.criteria(DEFAULT_MAX_LAG_BYTES),
-    );
+    let input = PlanInput {
+        attachments: true,
+        ..args.engine.plan_input(&name)
+    };
+    let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);
     let request = Cleanup {
         member,
         overrides: args.allow.overrides(),
@@ -90,10 +88,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         .await;
     change.ensure_no_unfinished_run(&journals, None).await?;
     let build_plan = async || {
-        let (snapshot, now) = (
-            input.read(context, cluster, &criteria).await?,
-            (context.now)(),
-        );
+        let snapshot = input.read(context, cluster, &criteria).await?;
+        let now = (context.now)();
         let situation = input.situation(&snapshot, &criteria)?;
         // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
         let found = journals

@@ -195,7 +195,8 @@ impl TypedWords {
             }
             _ => String::new(),
         };
-        let (typed, word) = (self.clone(), current.clone());
+        let typed = self.clone();
+        let word = current.clone();
         let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind, &word))
             .unwrap_or_default();
         let offered = names

@@ -95,11 +95,13 @@ pub(super) async fn drain(
         scope,
         interrupt,
     };
-    let (change, node) = (&command.migrations.change, &settings.node);
+    let change = &command.migrations.change;
+    let node = &settings.node;
     Box::pin(command.resume_unfinished()).await?;
 
     let (sets, outline) = Box::pin(command.outline()).await?;
-    let (plans, blocked) = (outline.plans().collect::<Vec<_>>(), outline.blocked());
+    let plans = outline.plans().collect::<Vec<_>>();
+    let blocked = outline.blocked();
     let question = if blocked.is_empty() {
         format!("drain {node}")
     } else {
@@ -208,7 +210,8 @@ impl DrainCommand<'_> {
 
     /// Reads the objects of all databases, or of those with a member on the node.
     async fn read_objects(&self, on_node: bool) -> Result<Snapshot, Failure> {
-        let (change, node) = (&self.migrations.change, &self.settings.node);
+        let change = &self.migrations.change;
+        let node = &self.settings.node;
         let request = ReadRequest {
             node: on_node.then(|| node.clone()),
             ..ReadRequest::objects_of(self.scope.clone())
@@ -235,10 +238,8 @@ impl DrainCommand<'_> {
     async fn resume_unfinished(&self) -> Result<(), Failure> {
         let change = &self.migrations.change;
         let snapshot = self.read_objects(false).await?;
-        let (namespace, location) = (
-            change.context.namespaces.journal_namespace(),
-            change.args.journal_args.location(),
-        );
+        let namespace = change.context.namespaces.journal_namespace();
+        let location = change.args.journal_args.location();
         let mut found = Vec::new();
         for sets in snapshot
             .workloads
@@ -298,10 +299,8 @@ impl DrainCommand<'_> {
             .await
             .into_iter()
             .collect::<Result<_, _>>()?;
-        let (node, cluster) = (
-            self.settings.node.clone(),
-            Some(change.cluster.display().clone()),
-        );
+        let node = self.settings.node.clone();
+        let cluster = Some(change.cluster.display().clone());
         Ok((
             sets,
             Outline {
@@ -321,10 +320,12 @@ impl DrainCommand<'_> {
             request,
             ..
         } = &self.migrations;
-        let (input, request) = (self.input(set), self.request(request.overrides.clone()));
+        let input = self.input(set);
+        let request = self.request(request.overrides.clone());
         let snapshot = input.read(change.context, change.cluster, criteria).await?;
         let mut members = departures(&input.any_situation(&snapshot, criteria)?, &request);
-        let (mut plans, mut journals) = (Vec::new(), self.migrations.journals(set).await);
+        let mut plans = Vec::new();
+        let mut journals = self.migrations.journals(set).await;
         journals.include(snapshot.workloads.iter().map(WorkloadRef::of));
         let unfinished = change.ensure_no_unfinished_run(&journals, None).await.err();
         for departure in members.iter_mut().filter(|one| one.way != Way::Stopped) {
@@ -381,12 +382,10 @@ impl DrainCommand<'_> {
         departure: &Departure,
         request: &Drain,
     ) -> Result<Vec<Plan>, Failure> {
-        let (
-            Migrations {
-                change, criteria, ..
-            },
-            pod,
-        ) = (&self.migrations, &departure.member);
+        let Migrations {
+            change, criteria, ..
+        } = &self.migrations;
+        let pod = &departure.member;
         let situation = input.situation(snapshot, criteria)?;
         let input = &PlanInput {
             name: situation.set_of(pod.as_str()).name(),
@@ -407,8 +406,8 @@ impl DrainCommand<'_> {
             );
         }
         if departure.way == Way::Migrate {
-            let (overrides, is_demoted_first) =
-                (request.overrides.clone(), departure.switchover.is_some());
+            let overrides = request.overrides.clone();
+            let is_demoted_first = departure.switchover.is_some();
             let request = &Migrate {
                 overrides,
                 is_demoted_first,
@@ -433,10 +432,8 @@ impl DrainCommand<'_> {
     }
 
     fn plan_cordon(&self, input: &PlanInput, snapshot: &Snapshot) -> Result<Option<Plan>, Failure> {
-        let (situation, now) = (
-            input.situation(snapshot, &self.migrations.criteria)?,
-            (self.migrations.change.context.now)(),
-        );
+        let situation = input.situation(snapshot, &self.migrations.criteria)?;
+        let now = (self.migrations.change.context.now)();
         Ok(planner::cordon(
             &situation,
             &self.settings.node,
@@ -446,7 +443,8 @@ impl DrainCommand<'_> {
 
     /// A database that fails takes no part in the later stages, and does not hold up the others.
     async fn run_stages(&self, databases: &mut Vec<Confirmed<'_>>) -> Result<(), Failure> {
-        let (change, mut failures) = (&self.migrations.change, Vec::new());
+        let change = &self.migrations.change;
+        let mut failures = Vec::new();
         // A migration taints nodes, which would keep the members of other databases from starting.
         let evictions = if self.settings.for_good {
             1
@@ -509,7 +507,8 @@ impl DrainCommand<'_> {
     }
 
     fn report(&self, outline: &Outline, took: Duration) -> Result<(), Failure> {
-        let (change, node) = (&self.migrations.change, &self.settings.node);
+        let change = &self.migrations.change;
+        let node = &self.settings.node;
         let state = match (&self.scope, self.settings.for_good) {
             (Scope::One(namespace), _) => format!("runs no member of namespace {namespace}"),
             (Scope::All, true) => "is free of members and their data".to_owned(),
@@ -602,12 +601,10 @@ impl<'a> Confirmed<'a> {
 
     /// Plans the next run of the stage from the current state.
     async fn plan(&self) -> Result<Option<Plan>, Failure> {
-        let (
-            command,
-            Migrations {
-                change, criteria, ..
-            },
-        ) = (self.command, &self.command.migrations);
+        let command = self.command;
+        let Migrations {
+            change, criteria, ..
+        } = &self.command.migrations;
         let input = command.input(self.set);
         if self.stage == Stage::Cordon {
             // A migration cordons only after its copy, which needs a pod on the node.

@@ -57,7 +57,8 @@ pub(super) async fn find_all(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<WorkloadName>, Failure> {
-    let (names, mut found) = (parse_names(words)?, Vec::new());
+    let names = parse_names(words)?;
+    let mut found = Vec::new();
     if names.len() < words.len() {
         // The first word is their kind.
         return Ok(names);
@@ -120,10 +121,8 @@ pub(super) async fn look_elsewhere(
             .ui
             .detail(&format!("other namespaces are unknown ({why})"))
     });
-    let (sets, own) = (
-        all.unwrap_or_default().workloads,
-        context.namespaces.scope(cluster),
-    );
+    let sets = all.unwrap_or_default().workloads;
+    let own = context.namespaces.scope(cluster);
     let is_meant = |set: &&Workload| {
         !own.covers(&set.meta.namespace)
             && (set.is_called(name)

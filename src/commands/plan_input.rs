@@ -42,7 +42,8 @@ pub(super) struct PlanArgs {
 impl PlanArgs {
     /// The change that a plan is made for.
     pub(super) fn change<'a>(&'a self, context: &'a Context, cluster: &'a Cluster) -> Change<'a> {
-        let (unverified, probe_timeout) = (self.unverified, self.engine.probe_timeout());
+        let unverified = self.unverified;
+        let probe_timeout = self.engine.probe_timeout();
         Change {
             context,
             cluster,
@@ -227,7 +228,8 @@ fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
         "annotate statefulset{} -n {{}} --overwrite {DATABASE_ANNOTATION}={{}}",
         " {}".repeat(names.len())
     );
-    let (namespace, database) = (&set.meta.namespace, set.database_name());
+    let namespace = &set.meta.namespace;
+    let database = set.database_name();
     let words: Vec<&dyn Display> = names
         .iter()
         .map(|name| name as &dyn Display)

@@ -170,20 +170,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         step_timeout,
         plan,
     } = &args.rolling;
-    let (change, input, criteria) = (
-        plan.change(context, cluster),
-        plan.engine.plan_input(name),
-        plan.engine.criteria(max_lag.0),
-    );
+    let change = plan.change(context, cluster);
+    let input = plan.engine.plan_input(name);
+    let criteria = plan.engine.criteria(max_lag.0);
     let set = WorkloadRef::of(&workload);
     let build_plan = async || {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let situation = input.situation(&snapshot, &criteria)?;
         let container = situation.server_container().unwrap_or_default();
-        let (sizes, now) = (
-            container_sizes(cluster, &set, &container).await?,
-            (context.now)(),
-        );
+        let sizes = container_sizes(cluster, &set, &container).await?;
+        let now = (context.now)();
         let request = ContainerResize {
             container,
             to: to.clone(),

@@ -196,10 +196,8 @@ impl RollingArgs {
         select: impl FnOnce(&Situation<'_>, &Revisions) -> Result<RollingRestart, Failure>,
     ) -> Result<(), Failure> {
         let change = &self.plan.change(context, cluster);
-        let (input, criteria) = (
-            &self.plan.engine.plan_input(name),
-            &self.plan.engine.criteria(self.max_lag.0),
-        );
+        let input = &self.plan.engine.plan_input(name);
+        let criteria = &self.plan.engine.criteria(self.max_lag.0);
         let sets: Vec<_> = find_database(name, context, cluster)
             .await?
             .iter()

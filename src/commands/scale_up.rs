@@ -72,7 +72,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let input = args.plan.engine.plan_input(name);
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
-    let (from, workload_ref) = (workload.replicas, WorkloadRef::of(&workload));
+    let from = workload.replicas;
+    let workload_ref = WorkloadRef::of(&workload);
     let to = args
         .replicas
         .unwrap_or(from.saturating_add(args.by.unwrap_or_default()));
@@ -119,7 +120,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             }
             None => Vec::new(),
         };
-        let (overrides, step_timeout) = (args.allow.overrides(), args.step_timeout.map(to_timeout));
+        let overrides = args.allow.overrides();
+        let step_timeout = args.step_timeout.map(to_timeout);
         let request = ScaleUp {
             to,
             delete_pvcs: args.delete_pvcs,

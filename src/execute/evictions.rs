@@ -66,7 +66,8 @@ impl Eviction {
 
     /// The warning, if a container was killed.
     pub(super) fn kill(&self) -> Option<String> {
-        let (pod, seconds) = (&self.pod.name, self.grace.as_secs());
+        let pod = &self.pod.name;
+        let seconds = self.grace.as_secs();
         let ran_to_the_end =
             self.grace > REMOVAL && self.seen_running + Duration::from_secs(2) >= self.grace;
         let what = match &self.killed {

@@ -133,11 +133,9 @@ impl<'a> LiveCluster<'a> {
         effect: &Effect,
         mode: RequestMode,
     ) -> Result<(), SendError> {
-        let (cluster, workload, namespace) = (
-            self.cluster,
-            &self.plan.workload,
-            &self.plan.workload.namespace,
-        );
+        let cluster = self.cluster;
+        let workload = &self.plan.workload;
+        let namespace = &self.plan.workload.namespace;
         let fence = |volumes| Fence {
             cluster,
             namespace,
@@ -365,10 +363,8 @@ impl<'a> LiveCluster<'a> {
         (from, to): (&EndpointTarget, &EndpointTarget),
         mode: RequestMode,
     ) -> Result<(), SendError> {
-        let (current_from, to) = (
-            self.current_endpoint(from).await.ok(),
-            self.current_endpoint(to).await?,
-        );
+        let current_from = self.current_endpoint(from).await.ok();
+        let to = self.current_endpoint(to).await?;
         let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
         Ok(routing::replace_endpoint(
             self.cluster,
@@ -473,7 +469,8 @@ impl<'a> LiveCluster<'a> {
         container: &'c ContainerName,
         operation: &'c Operation,
     ) -> Result<Command<'c>, SendError> {
-        let (namespace, argv) = (&self.plan.workload.namespace, self.argv(operation).await?);
+        let namespace = &self.plan.workload.namespace;
+        let argv = self.argv(operation).await?;
         Ok(Command {
             namespace,
             pod: pod.into(),
@@ -620,7 +617,8 @@ impl<'a> LiveCluster<'a> {
         helper: &HelperPod,
         state: HelperState,
     ) -> Result<(), SendError> {
-        let (cluster, workload) = (self.cluster, &self.plan.workload);
+        let cluster = self.cluster;
+        let workload = &self.plan.workload;
         let result = match (state, engines::awaited_log(&helper.operation)) {
             (HelperState::Failed(output), _) => Err(helper::failure(&output)),
             (HelperState::Succeeded, None) => Ok(helper::report(cluster, workload, &helper.name)

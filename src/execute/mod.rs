@@ -110,7 +110,8 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         planned: last_attempt,
         down_since: None,
     };
-    let (mut index, mut is_repeating) = (0, false);
+    let mut index = 0;
+    let mut is_repeating = false;
     while let Some(step) = approved.plan().step(index) {
         let batch = batch_starting_at(run, index);
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
@@ -213,7 +214,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// last one. If it is unknown whether one was applied, each step continues on its own.
     async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
         let started = Instant::now();
-        let (first, last, plan) = (*batch.start(), *batch.end(), self.plan);
+        let first = *batch.start();
+        let last = *batch.end();
+        let plan = self.plan;
         let steps = |range: Range<usize>| plan.steps().take(range.end).skip(range.start);
         let all = |checks: fn(&Step) -> &[Check]| {
             steps(first..last + 1)
@@ -341,7 +344,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     async fn write(&mut self, step: usize, events: Vec<JournalEvent>) -> Result<(), StopReason> {
         let wait = Wait::start(self.plan, step, "writing the journal");
-        let (target, options) = (self.target, self.options);
+        let target = self.target;
+        let options = self.options;
         let written = with_ticks(self.journal.append(events), || wait.tick(target, options)).await;
         written.map_err(|why| StopReason::Journal { step, why })
     }
@@ -551,7 +555,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         wait: &Wait,
         effects: &[&Effect],
     ) -> Result<Result<(), (usize, SendError)>, StopReason> {
-        let (target, options) = (self.target, self.options);
+        let target = self.target;
+        let options = self.options;
         let is_interruptible = effects.iter().all(|effect| effect.is_interruptible());
         let mut sending = pin!(with_ticks(target.send_all(effects), || wait.tick(target, options)));
         let journal_error = |why| StopReason::Journal {

@@ -41,7 +41,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         };
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
-            let (target, options) = (self.target, self.options);
+            let target = self.target;
+            let options = self.options;
             let why = match with_ticks(target.observe(check.required_reads()), || {
                 wait.tick(target, options)
             })
@@ -207,7 +208,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
-        let (step, why) = (wait.step, &wait.why);
+        let step = wait.step;
+        let why = &wait.why;
         let exceeded = self.downtime_limit(step).filter(|limit| {
             self.down_since
                 .is_some_and(|since| since.elapsed() >= *limit)
@@ -253,7 +255,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Reports the wait and pauses, unless a timeout has expired.
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
-        let (step, why) = (wait.step, &wait.why);
+        let step = wait.step;
+        let why = &wait.why;
         self.wait_reason.clone_from(why);
         (self.options.report)(
             wait.event(why.clone() + &self.overdue_note(step).unwrap_or_default()),
@@ -263,7 +266,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     pub(super) async fn pause(&mut self, index: usize, pause: Duration) -> Result<(), StopReason> {
         let wait = Wait::start(self.plan, index, "renewing the lock");
-        let (target, options) = (self.target, self.options);
+        let target = self.target;
+        let options = self.options;
         with_ticks(self.journal.renew_lock(), || wait.tick(target, options))
             .await
             .map_err(|why| StopReason::Journal { step: index, why })?;
@@ -331,12 +335,10 @@ impl Wait {
 
     /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
-        let (step, since, timeout, progress) = (
-            self.step,
-            self.started.elapsed(),
-            self.timeout,
-            self.progress,
-        );
+        let step = self.step;
+        let since = self.started.elapsed();
+        let timeout = self.timeout;
+        let progress = self.progress;
         Event::Waiting {
             step,
             why,
@@ -349,7 +351,9 @@ impl Wait {
     /// Reports that the wait continues, and which server does not respond.
     pub(super) fn tick<T: ExecutionTarget>(&self, target: &T, options: &ExecutionOptions<'_>) {
         if let Some((activity, measure)) = target.current_activity() {
-            let (step, since, timeout) = (self.step, self.started.elapsed(), self.timeout);
+            let step = self.step;
+            let since = self.started.elapsed();
+            let timeout = self.timeout;
             let progress = measure.map(|Measure { remaining, total }| {
                 let total = total.unwrap_or(remaining);
                 Amount {

@@ -45,7 +45,8 @@ fn disk_error(path: &Path) -> impl Fn(io::Error) -> JournalError + '_ {
 
 /// Opens a file for appending. New files and directories are accessible only to their owner.
 fn open_private(directory: &Path, path: &Path) -> Result<File, JournalError> {
-    let (mut directories, mut options) = (fs::DirBuilder::new(), OpenOptions::new());
+    let mut directories = fs::DirBuilder::new();
+    let mut options = OpenOptions::new();
     #[cfg(unix)]
     {
         std::os::unix::fs::DirBuilderExt::mode(&mut directories, 0o700);
@@ -101,7 +102,8 @@ pub(super) fn open(
 
 /// Whether a run is a local one, or equals the copy of a run that this machine has started.
 pub(super) fn is_own(run: &Run) -> bool {
-    let (workload, id) = (&run.plan.workload, &run.plan.id.0);
+    let workload = &run.plan.workload;
+    let id = &run.plan.id.0;
     [LOCAL_EXTENSION, COPY_EXTENSION].iter().any(|extension| {
         let text = directory(workload).ok().and_then(|directory| {
             fs::read_to_string(directory.join(format!("{id}{extension}"))).ok()

@@ -340,10 +340,8 @@ impl Journals<'_> {
     }
 
     fn remote(&self, lease: Lease, run: &Run, configmap: &Stored<ConfigMap>) -> Remote<'_> {
-        let (name, version) = (
-            self.configmap_name(&run.plan.id.0),
-            configmap.version().to_owned(),
-        );
+        let name = self.configmap_name(&run.plan.id.0);
+        let version = configmap.version().to_owned();
         Remote {
             cluster: self.cluster,
             configmaps: self.configmaps(),
@@ -515,10 +513,8 @@ impl Journals<'_> {
             .workloads
             .iter()
             .find(|set| set.meta.uid == stored.workload.uid);
-        let (members, moves_primary) = (
-            set.map(|set| goal.members(set)).unwrap_or_default(),
-            goal.new_primary().is_some(),
-        );
+        let members = set.map(|set| goal.members(set)).unwrap_or_default();
+        let moves_primary = goal.new_primary().is_some();
         let describe = |summary| UnfinishedRun {
             is_migration,
             members,

@@ -222,11 +222,9 @@ pub enum Stage {
 
 impl Stage {
     pub fn description(self, relocation: &Relocation) -> String {
-        let (member, source, target) = (
-            &relocation.member,
-            &relocation.source.node.name,
-            &relocation.target.node.name,
-        );
+        let member = &relocation.member;
+        let source = &relocation.source.node.name;
+        let target = &relocation.target.node.name;
         let names = relocation.claim_names();
         let several = relocation.claims.len() > 1;
         let pluralize = |one, more| if several { more } else { one };

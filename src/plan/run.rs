@@ -205,7 +205,8 @@ impl Run {
     /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at
     /// step 3 of 8: timed out".
     pub fn unfinished_summary(&self) -> Option<String> {
-        let (goal, steps) = (&self.plan.goal, self.plan.step_count());
+        let goal = &self.plan.goal;
+        let steps = self.plan.step_count();
         match self.status() {
             RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
             RunStatus::Stopped { step, why } => Some(format!(

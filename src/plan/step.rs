@@ -29,7 +29,8 @@ pub struct Step {
 impl Step {
     /// Creates a step without checks, whose effect can be sent again.
     pub fn idempotent(effect: Effect, undo: Undo, timeout: Timeout) -> Self {
-        let (requires, ensures) = (Vec::new(), Vec::new());
+        let requires = Vec::new();
+        let ensures = Vec::new();
         Self {
             when: When::Always,
             requires,

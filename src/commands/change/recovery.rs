@@ -144,7 +144,8 @@ impl Change<'_> {
                     journals,
                 )
                 .await?;
-            let (workload, location) = (&journals.workload, journals.location);
+            let workload = &journals.workload;
+            let location = journals.location;
             let hints = run.is_unfinished().then(|| {
                 [
                     resume_hint(workload, location),
@@ -406,7 +407,8 @@ impl Change<'_> {
             .rebindings()
             .any(|(step, _)| run.progress(step) != Progress::Done);
         if run.irreversible_reason().is_some() && is_half_done {
-            let (workload, location) = (&journals.workload, journals.location);
+            let workload = &journals.workload;
+            let location = journals.location;
             let failure = Failure::refused(
                 "the volumes are half exchanged, and no other command could bind them",
             );
@@ -445,7 +447,8 @@ impl Change<'_> {
             "pvc/{} is terminating, so {} could start with an empty volume",
             claim.meta.name, relocation.member
         );
-        let (workload, location) = (&journals.workload, journals.location);
+        let workload = &journals.workload;
+        let location = journals.location;
         let failure = Failure::refused(why).hint(resume_hint(workload, location));
         Err(if run.is_closed() {
             failure
@@ -585,11 +588,9 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Finished, journals).await?;
-        let ((kind, message), set, ui) = (
-            super::report::describe_stop(stop, run),
-            &run.plan.workload,
-            &self.context.ui,
-        );
+        let (kind, message) = super::report::describe_stop(stop, run);
+        let set = &run.plan.workload;
+        let ui = &self.context.ui;
         ui.print_stderr(&plan::ways_back(&run.plan, &ui.stderr_screen()));
         let rejoining = run.plan.steps().find_map(|step| {
             if let Effect::Fence {

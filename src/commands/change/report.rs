@@ -354,10 +354,8 @@ fn write_pause_duration(run: &Run) -> Option<Duration> {
             .find(|entry| entry.event == *event)
             .map(|entry| entry.at)
     };
-    let (first, last) = (
-        at(&JournalEvent::Began { step: first })?,
-        at(&JournalEvent::Done { step: last })?,
-    );
+    let first = at(&JournalEvent::Began { step: first })?;
+    let last = at(&JournalEvent::Done { step: last })?;
     Duration::try_from(last.duration_since(first)).ok()
 }
 

@@ -51,7 +51,8 @@ impl Rolling<'_> {
         journals: &mut Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
-        let (change, ui) = (self.change, &self.change.context.ui);
+        let change = self.change;
+        let ui = &self.change.context.ui;
         let schedule = self.schedule(&snapshot)?.map_err(|refusal| {
             ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
             change.refusal_failure(&refusal)
@@ -175,9 +176,11 @@ impl Rolling<'_> {
         action: &Action,
         follows_switchover: bool,
     ) -> Result<Option<Plan>, Failure> {
-        let (storage, kind) = (&self.restart.rolling.storage, self.restart.rolling.kind);
+        let storage = &self.restart.rolling.storage;
+        let kind = self.restart.rolling.kind;
         let plan = if let Action::Switchover { from, to: Some(to) } = action {
-            let (source, request) = ((self.input, self.criteria), self.restart.switchover(from));
+            let source = (self.input, self.criteria);
+            let request = self.restart.switchover(from);
             Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
         } else if let (Action::Recreate, Some(storage)) = (action, storage) {
             Some(self.plan_recreation(snapshot, storage).await?)
@@ -201,8 +204,10 @@ impl Rolling<'_> {
         Schedule { actions, accepted }: &Schedule,
         findings: Vec<String>,
     ) -> Result<Outline, Failure> {
-        let (storage, kind) = (&self.restart.rolling.storage, self.restart.rolling.kind);
-        let (mut shown, mut follows_switchover) = (Vec::<view::restart::Action>::new(), false);
+        let storage = &self.restart.rolling.storage;
+        let kind = self.restart.rolling.kind;
+        let mut shown = Vec::<view::restart::Action>::new();
+        let mut follows_switchover = false;
         for action in actions {
             if let Action::Restart { pod, .. } = action
                 && shown
@@ -335,10 +340,8 @@ impl Rolling<'_> {
 
     /// Describes the database at the end: "the primary is db-1".
     fn state(&self, snapshot: &Snapshot) -> Result<String, Failure> {
-        let (situation, set) = (
-            self.input.situation(snapshot, self.criteria)?,
-            self.workload(snapshot)?,
-        );
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let set = self.workload(snapshot)?;
         if self.restart.rolling.kind == RestartKind::Canary {
             let rollout = kubectl(
                 "stateful rollout {} -n {}",
@@ -378,10 +381,8 @@ impl Rolling<'_> {
     }
 
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
-        let (name, command) = (
-            self.workload(snapshot)?.database_display(),
-            self.restart.rolling.kind.noun(),
-        );
+        let name = self.workload(snapshot)?.database_display();
+        let command = self.restart.rolling.kind.noun();
         let result = format!(
             "{name}: {command} took {}; {}",
             phrase::duration(took.as_secs()),
@@ -538,7 +539,8 @@ impl Runs for Confirmed<'_> {
             .await?;
             self.is_current = !self.confirm_restarts(journals).await?;
         }
-        let (rolling, snapshot) = (&self.rolling, &self.snapshot);
+        let rolling = &self.rolling;
+        let snapshot = &self.snapshot;
         let action = match rolling
             .schedule(snapshot)?
             .map(|schedule| schedule.actions.into_iter().next())
@@ -585,15 +587,13 @@ impl Runs for Confirmed<'_> {
     /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to
     /// poll.
     async fn pause(&self, pause: Duration) -> Result<(), Failure> {
-        let (
-            Rolling {
-                change,
-                input,
-                criteria,
-                ..
-            },
-            earlier,
-        ) = (&self.rolling, &self.snapshot);
+        let Rolling {
+            change,
+            input,
+            criteria,
+            ..
+        } = &self.rolling;
+        let earlier = &self.snapshot;
         let Change {
             context, cluster, ..
         } = **change;

@@ -56,7 +56,8 @@ impl Change<'_> {
         journals: &mut Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
-        let (mut last, location) = (None, journals.location);
+        let mut last = None;
+        let location = journals.location;
         let all = async {
             let mut deadline = None;
             loop {
@@ -107,7 +108,9 @@ impl Change<'_> {
         deadline: Option<Instant>,
         interrupt: &Interrupt,
     ) -> Result<Option<Box<Approved>>, Failure> {
-        let (ui, started, mut reported) = (&self.context.ui, Instant::now(), None);
+        let ui = &self.context.ui;
+        let started = Instant::now();
+        let mut reported = None;
         let is_overdue = || deadline.is_some_and(|deadline| Instant::now() >= deadline);
         loop {
             let refusal = match runs.next(journals, interrupt).await? {

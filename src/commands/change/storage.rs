@@ -63,15 +63,13 @@ impl Rolling<'_> {
         snapshot: &Snapshot,
         storage: &StorageChange,
     ) -> Result<Plan, Failure> {
-        let (
-            Change {
-                cluster,
-                context,
-                args,
-                ..
-            },
-            workload,
-        ) = (self.change, self.workload(snapshot)?);
+        let Change {
+            cluster,
+            context,
+            args,
+            ..
+        } = self.change;
+        let workload = self.workload(snapshot)?;
         if args.journal_args.location() == JournalLocation::Local {
             let message =
                 "only this machine could create the StatefulSet again after an interruption";
@@ -81,10 +79,8 @@ impl Rolling<'_> {
         let recreation = recreate::read(cluster, set, &storage.volume).await?;
         let competitors =
             recreate::competing_controllers(cluster, set, &workload.template.labels).await?;
-        let (situation, now) = (
-            self.input.situation(snapshot, self.criteria)?,
-            (context.now)(),
-        );
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let now = (context.now)();
         planner::plan_recreation(
             &situation,
             &self.restart,
@@ -103,11 +99,9 @@ impl Rolling<'_> {
         pod: &PodName,
         is_demoted_first: bool,
     ) -> Result<Plan, Failure> {
-        let (overrides, volume, copy) = (
-            self.restart.overrides.clone(),
-            Some(storage.volume.clone()),
-            storage.copy.clone(),
-        );
+        let overrides = self.restart.overrides.clone();
+        let volume = Some(storage.volume.clone());
+        let copy = storage.copy.clone();
         let request = &Migrate {
             overrides,
             volume,

@@ -35,10 +35,8 @@ impl Member<'_> {
 
     /// Plans the migration.
     pub(in crate::commands) async fn plan(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
-        let (situation, now) = (
-            self.input.situation(snapshot, self.criteria)?,
-            (self.change.context.now)(),
-        );
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let now = (self.change.context.now)();
         let mut plan = planner::migrate(&situation, self.pod, self.request, run_id(now), now)
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         if let Some((_, relocation)) = plan.stage(Stage::Copy) {

@@ -44,7 +44,8 @@ impl<'a> Migrations<'a> {
             unverified,
             snapshot,
         } = options.clone();
-        let (interactive, may_stay) = (!change.args.skips_confirmation(), volume.is_some());
+        let interactive = !change.args.skips_confirmation();
+        let may_stay = volume.is_some();
         Self {
             change: Change {
                 probe_timeout: plan.probe_timeout,
@@ -193,7 +194,8 @@ impl Runs for Tasks<'_> {
         journals: &mut Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<Next, Failure> {
-        let (input, pod) = (&self.migrations.input(self.set), self.pod);
+        let input = &self.migrations.input(self.set);
+        let pod = self.pod;
         while let Some(task) = self.queue.pop_front() {
             let member = self.migrations.member(input, pod);
             let part_of = match task {

@@ -551,10 +551,8 @@ impl<'a> StatusView<'a> {
             overrides: Overrides::default(),
         };
         let database = |sets: Vec<&Workload>| {
-            let (namespace, name) = (
-                sets[0].meta.namespace.clone(),
-                sets[0].database_name().to_owned(),
-            );
+            let namespace = sets[0].meta.namespace.clone();
+            let name = sets[0].database_name().to_owned();
             let members = departures(&self.situation(snapshot, sets[0])?, &request);
             Some(view::drain::Database {
                 namespace,

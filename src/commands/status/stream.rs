@@ -19,7 +19,8 @@ impl StatusView<'_> {
         } else {
             ""
         };
-        let (ui, mut last) = (&self.context.ui, None);
+        let ui = &self.context.ui;
+        let mut last = None;
         let documents = async {
             loop {
                 match self.collect(cluster, Draft::Never).await {

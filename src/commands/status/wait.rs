@@ -32,7 +32,8 @@ impl StatusView<'_> {
     /// ends it: the API server may restart with a node.
     pub(super) async fn wait(&self, cluster: &Cluster) -> Result<(), Failure> {
         let deadline = Instant::now() + self.args.timeout;
-        let (mut last, mut hint) = (Awaited::new(), None);
+        let mut last = Awaited::new();
+        let mut hint = None;
         loop {
             let started = Instant::now();
             let awaited = match self.collect(cluster, Draft::Never).await {
@@ -93,7 +94,8 @@ impl StatusView<'_> {
         let gap = snapshot
             .gap(Resource::StatefulSets)
             .map(|gap| (CLUSTER.to_owned(), Some(gap.to_string())));
-        let (mut awaited, mut hint) = (Awaited::from_iter(gap), None);
+        let mut awaited = Awaited::from_iter(gap);
+        let mut hint = None;
         for sets in snapshot.databases() {
             let reports = Report::of_sets(analysis.database(&sets).sets);
             let first: &Workload = sets[0];
@@ -113,7 +115,8 @@ impl StatusView<'_> {
             let why = report
                 .doubt()
                 .or_else(|| self.situation(snapshot, first)?.out_of_sync());
-            let (namespace, name) = (&first.meta.namespace, first.database_name());
+            let namespace = &first.meta.namespace;
+            let name = first.database_name();
             let status = || {
                 format!(
                     "`{}` shows what to do",
@@ -142,11 +145,9 @@ impl StatusView<'_> {
     }
 
     fn print_line(&self, line: &str) -> Result<(), Failure> {
-        let (ui, stamp, line) = (
-            &self.context.ui,
-            format!("{}  ", self.stamp()),
-            text::clean(line),
-        );
+        let ui = &self.context.ui;
+        let stamp = format!("{}  ", self.stamp());
+        let line = text::clean(line);
         let width = ui
             .screen()
             .width

@@ -199,7 +199,8 @@ impl Recreator<'_> {
             self.orphan(old, RequestMode::Apply).await?;
         }
         // An autoscaler may still change the terminating object, so its last state counts.
-        let (started, mut last) = (Stopwatch::start(), None);
+        let started = Stopwatch::start();
+        let mut last = None;
         while let Some(old) = found {
             if !self.is_old(&old) {
                 return Ok(StageProgress::Done);
@@ -315,7 +316,8 @@ impl Recreator<'_> {
     /// Assembles the deleted StatefulSet. The journal may be forged, so it must fit the orphaned
     /// revision and pods.
     async fn stored_manifest(&self) -> Result<Value, ClusterError> {
-        let (revision, spec) = (self.revision().await?, &self.planned.manifest["spec"]);
+        let revision = self.revision().await?;
+        let spec = &self.planned.manifest["spec"];
         let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
         let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
         let is_kept = |pod: &String| {
@@ -336,12 +338,10 @@ impl Recreator<'_> {
         let found = self.sets().get(self.set.name.as_str()).await?;
         // It is restored already, or another user or controller has created it.
         if found.annotation(RECREATED_BY) != Some(&self.run.0) {
-            let (now, before) = (
-                i64::from(found.replicas()),
-                self.planned.manifest["spec"]["replicas"]
-                    .as_i64()
-                    .unwrap_or(1),
-            );
+            let now = i64::from(found.replicas());
+            let before = self.planned.manifest["spec"]["replicas"]
+                .as_i64()
+                .unwrap_or(1);
             if now < before && !self.is_old(&found) {
                 let command = kubectl(
                     "scale statefulset {} --replicas {} -n {}",
@@ -355,7 +355,8 @@ impl Recreator<'_> {
             return Ok(StageProgress::Done);
         }
         require_observed(&found)?;
-        let (old, mut patch) = (&self.planned.manifest, json!({}));
+        let old = &self.planned.manifest;
+        let mut patch = json!({});
         if old["spec"][POLICY]["whenDeleted"] == "Delete" {
             patch["spec"][POLICY] = json!({"whenDeleted": "Delete"});
         }

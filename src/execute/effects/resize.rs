@@ -109,11 +109,9 @@ pub(crate) async fn container_sizes(
     set: &WorkloadRef,
     name: &ContainerName,
 ) -> Result<ContainerSizes, ClusterError> {
-    let (found, mut pods, mut restarts_for) = (
-        statefulset::read(cluster, set).await?,
-        BTreeMap::new(),
-        Vec::new(),
-    );
+    let found = statefulset::read(cluster, set).await?;
+    let mut pods = BTreeMap::new();
+    let mut restarts_for = Vec::new();
     for pod in member_pods(cluster, set).await? {
         let container = container(pod.spec.as_ref(), name)?;
         pods.insert(
@@ -202,10 +200,8 @@ async fn resize_template(
     (from, to): (&Resources, &Resources),
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
-    let (sets, found) = (
-        statefulset::api(cluster, set).with_mode(mode),
-        statefulset::read(cluster, set).await?,
-    );
+    let sets = statefulset::api(cluster, set).with_mode(mode);
+    let found = statefulset::read(cluster, set).await?;
     let changed = || {
         ClusterError::Conflict(format!(
             "another user or controller changed statefulset/{}",
@@ -245,10 +241,8 @@ async fn resize_template(
         )
         .await?;
     }
-    let (revision, revisions) = (
-        found.update_revision(),
-        rollout::revisions(cluster, set).await?,
-    );
+    let revision = found.update_revision();
+    let revisions = rollout::revisions(cluster, set).await?;
     let resized = |revision: &str| {
         let mut template = revisions
             .iter()

@@ -28,7 +28,8 @@ pub(in crate::execute) async fn scale(
     (from, to): (u32, u32),
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
-    let (sets, name) = (api(cluster, set).with_mode(mode), set.name.as_str());
+    let sets = api(cluster, set).with_mode(mode);
+    let name = set.name.as_str();
     let scale = sets.scale(name).await?;
     if scale.uid() != set.uid.as_str() {
         return Err(ClusterError::NotFound(format!(

@@ -108,10 +108,8 @@ pub(in crate::execute) async fn create(
     claims: &[(ObjectRef, String)],
 ) -> Result<StageProgress, ClusterError> {
     let snapshots = cluster.namespaced::<VolumeSnapshot>(namespace);
-    let (existing, mut progress) = (
-        snapshots.list_labelled(HELPER_LABEL, &run.0).await?,
-        StageProgress::Done,
-    );
+    let existing = snapshots.list_labelled(HELPER_LABEL, &run.0).await?;
+    let mut progress = StageProgress::Done;
     for (claim, class) in claims {
         let name = format!("{}-{run}", claim.name);
         let snapshot = if let Some(found) = existing

@@ -202,10 +202,8 @@ impl VolumeCopy<'_> {
         let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else {
             return Ok(sent?);
         };
-        let (relocation, copies) = (
-            self.migration.relocation,
-            self.migration.retain_copies().await?,
-        );
+        let relocation = self.migration.relocation;
+        let copies = self.migration.retain_copies().await?;
         Err(SendError::Refused(format!(
             "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} \
              on {}",
@@ -240,10 +238,8 @@ impl VolumeCopy<'_> {
 
     async fn install_movers(&self) -> Result<(), SendError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
-            let (pod, file) = (
-                PodName(side.pod(self.migration.relocation)),
-                mover_path(program),
-            );
+            let pod = PodName(side.pod(self.migration.relocation));
+            let file = mover_path(program);
             let namespace = &self.migration.workload.namespace;
             let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
             if let Answer::Ended { exit_code: 0, .. } = self
@@ -351,7 +347,8 @@ impl VolumeCopy<'_> {
     ) -> Result<Outcome, SessionError> {
         let [reader, writer] = &self.programs;
         let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
-        let (sender_keys, receiver_keys) = (keys()?, keys()?);
+        let sender_keys = keys()?;
+        let receiver_keys = keys()?;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let (sender, address) =
             tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
@@ -478,7 +475,8 @@ impl VolumeCopy<'_> {
             + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
         let command = Command::probe(&self.migration.workload.namespace, &pod, &probe);
-        let (mut failed, mut unparsed) = (None, None);
+        let mut failed = None;
+        let mut unparsed = None;
         let ended = self
             .migration
             .cluster

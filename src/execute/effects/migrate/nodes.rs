@@ -107,7 +107,8 @@ impl Migration<'_> {
     /// Uncordons the source node. If another user has cordoned it, it is uncordoned only until the
     /// member is scheduled.
     pub(super) async fn allow_return(&self) -> Result<StageProgress, ClusterError> {
-        let (member, source) = (&self.relocation.member, &self.relocation.source);
+        let member = &self.relocation.member;
+        let source = &self.relocation.source;
         let Some(node) = self.read_node(source).await? else {
             return Ok(StageProgress::Done);
         };
@@ -156,7 +157,8 @@ impl Migration<'_> {
 
     /// Lets the member's pod be scheduled on the target node, and then removes the taint there.
     pub(super) async fn admit_member(&self) -> Result<StageProgress, ClusterError> {
-        let (member, target) = (&self.relocation.member, &self.relocation.target);
+        let member = &self.relocation.member;
+        let target = &self.relocation.target;
         let Some(pod) = self.member_pod().await? else {
             return Ok(StageProgress::Waiting(format!(
                 "{member} is not created yet"

@@ -48,7 +48,8 @@ impl Migration<'_> {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are
     /// protected from deletion and have only data of this run.
     pub(super) async fn prepare(&self) -> Result<StageProgress, ClusterError> {
-        let (mut awaited, mut terminating) = (None, None);
+        let mut awaited = None;
+        let mut terminating = None;
         let mut old_claims = Vec::new();
         for relocated in &self.relocation.claims {
             let old = self.old_claim(relocated).await?;
@@ -88,10 +89,8 @@ impl Migration<'_> {
     pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
-            let (set, member) = (
-                statefulset::read(self.cluster, self.workload).await?,
-                self.member_pod().await?,
-            );
+            let set = statefulset::read(self.cluster, self.workload).await?;
+            let member = self.member_pod().await?;
             let relabelling = self
                 .relabelling(member.as_ref().filter(|_| side == Side::Reader))
                 .await;
@@ -325,7 +324,8 @@ impl Migration<'_> {
     /// Deletes the writer and the PVCs with which the new volumes were created. Done when they no
     /// longer exist.
     pub(super) async fn delete_writer(&self) -> Result<StageProgress, ClusterError> {
-        let (writer, mut claims) = (self.copy_pod(Side::Writer).await?, Vec::new());
+        let writer = self.copy_pod(Side::Writer).await?;
+        let mut claims = Vec::new();
         for relocated in &self.relocation.claims {
             claims.extend(self.copy_claim(relocated).await?);
         }

@@ -271,7 +271,8 @@ impl Migration<'_> {
         claim: &Pvc,
         desired: &Pvc,
     ) -> Result<(), ClusterError> {
-        let (labels, annotations) = (&desired.metadata.labels, &desired.metadata.annotations);
+        let labels = &desired.metadata.labels;
+        let annotations = &desired.metadata.annotations;
         if labels
             .iter()
             .flatten()
@@ -313,10 +314,8 @@ pub(super) fn has_provisioner(volume: &Pv) -> bool {
 
 /// Names the provisioner and the node of a pending volume.
 fn provisioning_status(claim: &Pvc) -> Option<String> {
-    let (node, provisioner) = (
-        claim.annotation(SELECTED_NODE)?,
-        claim.annotation(PROVISIONER)?,
-    );
+    let node = claim.annotation(SELECTED_NODE)?;
+    let provisioner = claim.annotation(PROVISIONER)?;
     let is_pending = claim.phase() == "Pending";
     is_pending.then(|| {
         format!(

@@ -355,7 +355,8 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
 /// of the member if the template requires `runAsNonRoot`. The reader has no `fsGroup`, because the
 /// kubelet would change the group of all files under the running member.
 fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
-    let (mut pod, mut container) = (security_context(template), security_context(database));
+    let mut pod = security_context(template);
+    let mut container = security_context(database);
     let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
     let as_member = requires_non_root(&pod) || requires_non_root(&container);
     if let Some(fields) = pod
