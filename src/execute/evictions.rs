@@ -1,7 +1,8 @@
 //! Whether the pods that a run has evicted have stopped in time.
 //!
-//! The kubelet reports a kill only for the moment before it removes the pod, so the duration
-//! counts, too.
+//! The kubelet reports a kill only for the moment before it removes the pod, so a kill is also
+//! inferred from how long the containers kept running.
+//! <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-termination>
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use crate::plan::ObjectRef;
 /// The exit code after SIGKILL.
 const KILLED: i32 = 137;
 
-/// A pod takes up to this long to disappear after its containers have stopped, so shorter grace
-/// periods tell nothing.
+/// A pod takes up to this long to disappear after its containers have stopped. With a shorter grace
+/// period, no kill can be inferred.
 const REMOVAL: Duration = Duration::from_secs(5);
 
 /// A pod that was evicted.
@@ -48,6 +49,7 @@ impl Eviction {
         else {
             return;
         };
+
         let containers = || container_states.iter().filter(|container| !container.init);
         self.has_stopped = containers().all(|container| matches!(container.now, Phase::Ended(_)));
         if !self.has_stopped {

@@ -82,16 +82,19 @@ impl<'a> LiveCluster<'a> {
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
+        // A complete read finds the other StatefulSets itself, and fails if a named one was
+        // deleted.
+        let names = if reads.everything {
+            vec![self.plan.workload.name.clone()]
+        } else {
+            self.plan
+                .statefulsets()
+                .map(|set| set.name.clone())
+                .collect()
+        };
         ReadRequest {
             scope: Scope::One(self.plan.workload.namespace.clone()),
-            // A complete read finds the other StatefulSets itself, and fails if a named one was
-            // deleted.
-            names: self
-                .plan
-                .statefulsets()
-                .take(if reads.everything { 1 } else { usize::MAX })
-                .map(|set| set.name.clone())
-                .collect(),
+            names,
             labels: None,
             node: None,
             probe: Probing::Repeatedly(
@@ -112,6 +115,7 @@ impl<'a> LiveCluster<'a> {
         if !reads.everything {
             return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
         }
+
         let mut collected =
             collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ())
                 .await?;
@@ -141,9 +145,10 @@ impl<'a> LiveCluster<'a> {
             namespace,
             volumes,
         };
+
         match effect {
             Effect::SetReplicas { from, to } => {
-                Ok(statefulset::scale(cluster, workload, (*from, *to), mode).await?)
+                Ok(statefulset::scale(cluster, workload, *from, *to, mode).await?)
             }
             Effect::DeleteClaim { claim } => {
                 let claims = cluster
@@ -156,24 +161,22 @@ impl<'a> LiveCluster<'a> {
                 key,
                 from,
                 to,
-            } => Ok(
-                routing::set_selector(cluster, namespace, service, key, (from, to), mode).await?,
-            ),
+            } => Ok(routing::set_selector(cluster, namespace, service, key, from, to, mode).await?),
             Effect::ReplaceEndpoint { list, from, to, .. } => {
-                self.replace_endpoint(list, (from, to), mode).await
+                self.replace_endpoint(list, from, to, mode).await
             }
             Effect::Label { pod, key, from, to } => {
-                self.label(pod, key, (from.as_deref(), to.as_deref()), mode)
+                self.label(pod, key, from.as_deref(), to.as_deref(), mode)
                     .await
             }
             Effect::Annotate { key, value } => {
-                Ok(statefulset::annotate(cluster, workload, (key, value), mode).await?)
+                Ok(statefulset::annotate(cluster, workload, key, value, mode).await?)
             }
             Effect::HoldRollout { set, held } => {
                 Ok(rollout::hold(cluster, set, *held, mode).await?)
             }
             Effect::SetTemplate { set, from, to } => {
-                Ok(rollout::set_template(cluster, set, (from, to), mode).await?)
+                Ok(rollout::set_template(cluster, set, from, to, mode).await?)
             }
             Effect::Cordon { node, cordoned } => {
                 Ok(nodes::cordon(cluster, node, *cordoned, mode).await?)
@@ -188,8 +191,7 @@ impl<'a> LiveCluster<'a> {
                 tainted,
                 member,
             } => Ok(
-                nodes::set_out_of_service(cluster, node, *tainted, (namespace, member), mode)
-                    .await?,
+                nodes::set_out_of_service(cluster, node, *tainted, namespace, member, mode).await?,
             ),
             Effect::DeletePod { pod, grace_seconds } => {
                 self.delete_pod(pod, *grace_seconds, mode).await
@@ -243,13 +245,10 @@ impl<'a> LiveCluster<'a> {
                 description: _,
             } => {
                 self.ensure_same_member(&into.pod).await?;
-                self.pipe(
-                    from,
-                    &self
-                        .command(&into.pod.name, &into.container, &into.operation)
-                        .await?,
-                )
-                .await
+                let reader = self
+                    .command(&into.pod.name, &into.container, &into.operation)
+                    .await?;
+                self.pipe(from, &reader).await
             }
             Effect::PipeToNewPod {
                 from,
@@ -259,11 +258,8 @@ impl<'a> LiveCluster<'a> {
                 operation,
             } => {
                 statefulset::member_uid(cluster, self.plan, member.as_str()).await?;
-                self.pipe(
-                    from,
-                    &self.command(member.as_str(), container, operation).await?,
-                )
-                .await
+                let reader = self.command(member.as_str(), container, operation).await?;
+                self.pipe(from, &reader).await
             }
             Effect::Coordinate {
                 waiter,
@@ -291,7 +287,9 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// A deletion is forced only while the kubelet cannot confirm it.
+    /// Deletes the pod of a member. A forced deletion does not wait until the containers have
+    /// stopped, so it is used only while the kubelet cannot confirm their end.
+    /// <https://kubernetes.io/docs/tasks/run-application/force-delete-stateful-set-pod/>
     async fn delete_pod(
         &self,
         pod: &ObjectRef,
@@ -303,28 +301,28 @@ impl<'a> LiveCluster<'a> {
             .cluster
             .namespaced::<core::Pod>(&self.plan.workload.namespace)
             .with_mode(mode);
+
         if grace_seconds == 0 {
-            // The out-of-service taint may have removed it.
+            // The out-of-service taint may have removed the pod.
             let Some(found) = pods.find_same(&pod.name, &pod.uid).await? else {
                 return Ok(());
             };
-            if let Some(node) = found.node()
-                && self
-                    .cluster
-                    .cluster_scoped::<core::Node>()
-                    .find(node)
-                    .await?
-                    .is_some_and(|node| node.is_ready())
+            let nodes = self.cluster.cluster_scoped::<core::Node>();
+            if let Some(name) = found.node()
+                && let Some(node) = nodes.find(name).await?
+                && node.is_ready()
             {
                 grace_seconds = 1;
             }
         }
+
         pods.delete_with(
             &pod.name,
             pod.uid.as_str(),
             json!({"gracePeriodSeconds": grace_seconds}),
         )
         .await?;
+
         if mode == RequestMode::Apply && self.plan.goal.new_primary().is_some() && grace_seconds > 1
         {
             self.evictions.borrow_mut().push(Eviction::begin(
@@ -339,7 +337,8 @@ impl<'a> LiveCluster<'a> {
         &self,
         pod: &ObjectRef,
         key: &str,
-        (from, to): (Option<&str>, Option<&str>),
+        from: Option<&str>,
+        to: Option<&str>,
         mode: RequestMode,
     ) -> Result<(), SendError> {
         let new = self.recreated_pod(pod).await?;
@@ -352,7 +351,7 @@ impl<'a> LiveCluster<'a> {
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        routing::set_label(self.cluster, namespace, &pod_ref, key, (from, to), mode)
+        routing::set_label(self.cluster, namespace, &pod_ref, key, from, to, mode)
             .await
             .map_err(SendError::from)
     }
@@ -360,7 +359,8 @@ impl<'a> LiveCluster<'a> {
     async fn replace_endpoint(
         &self,
         list: &AddressList,
-        (from, to): (&EndpointTarget, &EndpointTarget),
+        from: &EndpointTarget,
+        to: &EndpointTarget,
         mode: RequestMode,
     ) -> Result<(), SendError> {
         let current_from = self.current_endpoint(from).await.ok();
@@ -370,13 +370,14 @@ impl<'a> LiveCluster<'a> {
             self.cluster,
             &self.plan.workload.namespace,
             list,
-            (&from, &to),
+            &from,
+            &to,
             mode,
         )
         .await?)
     }
 
-    /// A recreated pod has another address.
+    /// The current address of a planned endpoint. It changes when the pod is recreated.
     async fn current_endpoint(
         &self,
         planned: &EndpointTarget,
@@ -389,10 +390,11 @@ impl<'a> LiveCluster<'a> {
     }
 
     async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
-        let pod = self
-            .recreated_pod(pod)
-            .await?
-            .map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
+        let pod = match self.recreated_pod(pod).await? {
+            Some(new) => ObjectRef::of(&new.meta),
+            None => pod.clone(),
+        };
+
         // Only a shutdown command needs the pods.
         let pods = engines::by_name(&self.plan.engine)
             .is_some_and(|engine| engine.shutdown_command().is_some());
@@ -401,20 +403,18 @@ impl<'a> LiveCluster<'a> {
             ..RequiredReads::default()
         }))
         .await?;
-        if !self
+
+        let namespace = &self.plan.workload.namespace;
+        let is_evicted = self
             .cluster
-            .evict(
-                &self.plan.workload.namespace,
-                &pod.name,
-                pod.uid.as_str(),
-                mode,
-            )
-            .await?
-        {
+            .evict(namespace, &pod.name, pod.uid.as_str(), mode)
+            .await?;
+        if !is_evicted {
             return Err(SendError::RetryLater(
                 "a PDB does not allow the eviction now".to_owned(),
             ));
         }
+
         if mode == RequestMode::Apply
             && let Some(set) = snapshot
                 .workloads
@@ -430,9 +430,10 @@ impl<'a> LiveCluster<'a> {
         Ok(())
     }
 
-    /// Makes the servers of evicted pods stop cleanly. It is repeated while they run, because a
-    /// preStop hook may delay their stop signal. The command ends with its container, so its result
-    /// tells nothing: [`Self::kills`] does.
+    /// Makes the servers of evicted pods stop cleanly. The command is repeated while they run,
+    /// because a preStop hook may delay their stop signal. It ends with its container, so its
+    /// result is ignored: [`Self::warnings`] reports the servers that were killed.
+    /// <https://kubernetes.io/docs/concepts/containers/container-lifecycle-hooks/>
     async fn shut_down_evicted(&self, snapshot: &Snapshot) {
         let Some(engine) = engines::by_name(&self.plan.engine) else {
             return;
@@ -445,7 +446,9 @@ impl<'a> LiveCluster<'a> {
         };
         for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
             let container = engines::container(engine, set, pod, self.plan.container.as_deref());
-            if let Some((container, argv)) = container.zip(engine.shutdown_command()) {
+            if let Some(container) = container
+                && let Some(argv) = engine.shutdown_command()
+            {
                 let shutdown = Probe {
                     id: "shutdown",
                     container,
@@ -513,27 +516,21 @@ impl<'a> LiveCluster<'a> {
             .collect()
     }
 
-    async fn run_in_pooler(
-        &self,
-        Process {
-            pod,
-            container,
-            operation,
-        }: &Process,
-    ) -> Result<(), SendError> {
+    async fn run_in_pooler(&self, process: &Process) -> Result<(), SendError> {
+        let pod = &process.pod;
         let pods = self
             .cluster
             .namespaced::<core::Pod>(&self.plan.workload.namespace);
-        if pods
-            .find_same(&pod.name, &pod.uid)
-            .await?
-            .is_none_or(|found| found.is_terminating())
-        {
+        let found = pods.find_same(&pod.name, &pod.uid).await?;
+        if found.is_none_or(|found| found.is_terminating()) {
             return Ok(());
         }
-        self.exec_mutating(&self.command(&pod.name, container, operation).await?, None)
-            .await
-            .map(drop)
+
+        let command = self
+            .command(&pod.name, &process.container, &process.operation)
+            .await?;
+        self.exec_mutating(&command, None).await?;
+        Ok(())
     }
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code
@@ -549,6 +546,7 @@ impl<'a> LiveCluster<'a> {
             let members = self.run(pod, container, &lookup.query).await?;
             operation = (lookup.complete)(&operation, &members).map_err(SendError::RetryLater)?;
         }
+
         let command = self.command(&pod.name, container, &operation).await?;
         self.ensure_same_member(pod).await?;
         match self.exec_mutating(&command, None).await {
@@ -583,8 +581,8 @@ impl<'a> LiveCluster<'a> {
         self.exec_mutating(into, Some(&text)).await.map(|_| ())
     }
 
-    /// Starts a helper pod, and writes its input file. Without one, it is done only with the work
-    /// of the pod.
+    /// Starts a helper pod, and writes its input file. For a pod without an input, the effect is
+    /// done only when the pod has finished its work.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
         let argv = self.argv(&helper.operation).await?;
         let state = helper::create(
@@ -601,6 +599,7 @@ impl<'a> LiveCluster<'a> {
             (HelperState::Running, Some(input)) => input,
             (HelperState::Succeeded | HelperState::Failed(_), Some(_)) => return Ok(()),
         };
+
         let save = Command {
             namespace: &self.plan.workload.namespace,
             pod: PodName(helper.name.clone()),
@@ -625,44 +624,40 @@ impl<'a> LiveCluster<'a> {
                 .await?
                 .unwrap_or_default()),
             (HelperState::Succeeded, Some(_)) => Err("the server has stopped".to_owned()),
-            (_, awaited) => {
-                let log = async || {
-                    cluster
-                        .log(&workload.namespace, &helper.name, &helper.container)
-                        .await
+            (HelperState::Starting(_) | HelperState::Running, awaited) => {
+                let at_work = || SendError::RetryLater("the helper pod is at work".to_owned());
+                let Some(text) = awaited else {
+                    return Err(at_work());
                 };
-                let line = match awaited {
-                    Some(text) => log()
-                        .await?
-                        .lines()
-                        .find(|line| line.contains(text))
-                        .map(str::to_owned),
-                    None => None,
+                let log = cluster
+                    .log(&workload.namespace, &helper.name, &helper.container)
+                    .await?;
+                let Some(line) = log.lines().find(|line| line.contains(text)) else {
+                    return Err(at_work());
                 };
-                Ok(line
-                    .ok_or_else(|| SendError::RetryLater("the helper pod is at work".to_owned()))?)
+                Ok(line.to_owned())
             }
         };
-        match result {
-            _ if helper.records_position => {
-                let fence = Fence {
-                    cluster,
-                    namespace: &workload.namespace,
-                    volumes: helper.volumes.fenced(),
-                };
-                Ok(fence
-                    .record_position(&result.unwrap_or_else(|why| format!("{UNREADABLE}{why}")))
-                    .await?)
-            }
-            Ok(_) => Ok(()),
-            Err(why) => {
-                // So that `resume` runs it again.
-                helper::delete(cluster, workload, &helper.name, &[]).await?;
-                Err(SendError::Refused(format!(
-                    "the helper pod has failed: {why}"
-                )))
-            }
+
+        if helper.records_position {
+            let fence = Fence {
+                cluster,
+                namespace: &workload.namespace,
+                volumes: helper.volumes.fenced(),
+            };
+            let position = result.unwrap_or_else(|why| format!("{UNREADABLE}{why}"));
+            fence.record_position(&position).await?;
+            return Ok(());
         }
+
+        if let Err(why) = result {
+            // The failed pod is deleted, so that `resume` creates a new one.
+            helper::delete(cluster, workload, &helper.name, &[]).await?;
+            return Err(SendError::Refused(format!(
+                "the helper pod has failed: {why}"
+            )));
+        }
+        Ok(())
     }
 
     async fn delete_helper_pod(
@@ -671,12 +666,16 @@ impl<'a> LiveCluster<'a> {
         member: &PodName,
         fenced: &[BoundVolume],
     ) -> Result<(), SendError> {
-        // Positions have a table of their own.
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
-        let report = report.filter(|_| self.plan.goal != Goal::ReadPositions);
-        self.reports
-            .borrow_mut()
-            .extend(report.map(|report| format!("measured on the volumes of {member}: {report}")));
+        // A recovery shows the reported positions in a table instead.
+        if let Some(report) = report
+            && self.plan.goal != Goal::ReadPositions
+        {
+            self.reports
+                .borrow_mut()
+                .push(format!("measured on the volumes of {member}: {report}"));
+        }
+
         require_done(helper::delete(self.cluster, &self.plan.workload, name, fenced).await?)
     }
 
@@ -690,6 +689,7 @@ impl<'a> LiveCluster<'a> {
             // A pass that fails may have changed the result of an earlier one.
             self.final_copy.take();
         }
+
         let final_copy = self.final_copy.borrow().clone();
         let migration = Migration {
             cluster: self.cluster,
@@ -703,6 +703,7 @@ impl<'a> LiveCluster<'a> {
         if !stage.is_interruptible() {
             return Ok(());
         }
+
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
             let plugin_path =
                 std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
@@ -714,6 +715,7 @@ impl<'a> LiveCluster<'a> {
             program(&relocation.source.architecture)?,
             program(&relocation.target.architecture)?,
         ];
+
         let report_progress =
             |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
         let copy = VolumeCopy {
@@ -742,11 +744,13 @@ impl<'a> LiveCluster<'a> {
         preceding: &[&Effect],
     ) -> Result<(), (usize, SendError)> {
         let with_index = |error| (preceding.len(), error);
-        let (one, other) = tokio::join!(
+        let (waiter_checked, trigger_checked) = tokio::join!(
             self.ensure_same_member(&waiter.pod),
             self.ensure_same_member(&trigger.pod)
         );
-        one.and(other).map_err(with_index)?;
+        waiter_checked.map_err(with_index)?;
+        trigger_checked.map_err(with_index)?;
+
         let waiter = self
             .command(&waiter.pod.name, &waiter.container, &waiter.operation)
             .await
@@ -755,6 +759,7 @@ impl<'a> LiveCluster<'a> {
             .command(&trigger.pod.name, &trigger.container, &trigger.operation)
             .await
             .map_err(with_index)?;
+
         let mut sent = Ok(());
         let before = async {
             sent = Box::pin(send_sequentially(self, preceding)).await;
@@ -765,6 +770,7 @@ impl<'a> LiveCluster<'a> {
             .exec_coordinated(&waiter, &trigger, before, COMMAND_TIMEOUT)
             .await;
         sent?;
+
         match (
             command_output(&waiter.pod, waiter_outcome),
             command_output(&trigger.pod, trigger_outcome),
@@ -785,13 +791,11 @@ impl<'a> LiveCluster<'a> {
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned
     /// one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        if statefulset::member_uid(self.cluster, self.plan, &pod.name)
-            .await?
-            .as_deref()
-            == Some(pod.uid.as_str())
-        {
+        let current_uid = statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
+        if current_uid.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);
         }
+
         let reads = RequiredReads {
             pods: true,
             claims: true,
@@ -808,6 +812,7 @@ impl<'a> LiveCluster<'a> {
                 pod.name
             )));
         }
+
         match planner::current_pod(self.plan, &snapshot, pod) {
             Known::Value(None)
                 if snapshot
@@ -856,14 +861,10 @@ impl ExecutionTarget for LiveCluster<'_> {
     }
 
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        if let Some((
-            last @ Effect::Coordinate {
-                waiter,
-                trigger,
-                description: _,
-            },
-            preceding,
-        )) = effects.split_last()
+        if let Some((last, preceding)) = effects.split_last()
+            && let Effect::Coordinate {
+                waiter, trigger, ..
+            } = last
         {
             let started = Instant::now();
             let sent = self.coordinate(waiter, trigger, preceding).await;

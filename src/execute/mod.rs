@@ -1,17 +1,21 @@
 //! Executes plans: every change goes through this loop.
 //!
 //! ```text
-//! for each step:  done before?      skip
-//!                 started before?   was its effect applied? then wait for `ensures`, else restart the step
-//!                 wait for `requires` -> journal Began -> send the effect -> wait for `ensures` -> journal Done
-//!                 not applied?      wait for `requires` -> confirm the lock -> send it again
-//!                 after a resume, a long wait or a suspend, `requires` includes the invariants of the plan
-//!                 final pass of a migration outdated? continue with its step
-//! a batch of steps: each phase runs for all steps before the next phase starts
-//! wait for = poll until all checks pass, one fails permanently, the timeout expires, or the user interrupts
+//! for each step:
+//!     done before?      skip it
+//!     started before?   if its effect was applied, wait for `ensures`; otherwise start again
+//!
+//!     wait for `requires` -> journal Began -> send effect -> wait for `ensures` -> journal Done
+//!
+//!     not applied?      wait for `requires` -> confirm the lock -> send the effect again
+//!     copy outdated?    return to the final pass of the migration
 //! ```
 //!
-//! Every wait reports its progress, and which servers do not respond.
+//! After a resume, a long wait or a suspend, `requires` includes the invariants of the plan. In a
+//! batch, each of these actions is done for all steps before the next action starts.
+//!
+//! A wait polls until all checks pass, one fails permanently, the timeout expires, or the user
+//! interrupts. It reports its progress, and which servers do not respond.
 
 pub(crate) mod effects;
 mod evictions;
@@ -98,7 +102,8 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
     options: &ExecutionOptions<'_>,
 ) -> Result<(), StopReason> {
     // A new plan was checked a moment ago.
-    let last_attempt = (run.entries.len() <= 1).then(Stopwatch::start);
+    let is_new = run.entries.len() <= 1;
+    let last_attempt = is_new.then(Stopwatch::start);
     let mut execution = Execution {
         plan: approved.plan(),
         target,
@@ -110,11 +115,15 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         planned: last_attempt,
         down_since: None,
     };
+
     let mut index = 0;
     let mut is_repeating = false;
     while let Some(step) = approved.plan().step(index) {
         let batch = batch_starting_at(run, index);
-        let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
+        let next = match &batch {
+            Some(batch) => batch.end() + 1,
+            None => index + 1,
+        };
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
             (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => {
@@ -124,10 +133,14 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         };
         match outcome {
             Ok(Next::Following) => index = next,
-            Ok(Next::Repeat(earlier)) => (index, is_repeating) = (earlier, true),
+            Ok(Next::Repeat(earlier)) => {
+                index = earlier;
+                is_repeating = true;
+            }
             Err(stop) => return Err(execution.record_stop(stop).await),
         }
     }
+
     let last = approved.plan().step_count();
     execution.write(last, vec![JournalEvent::Finished]).await
 }
@@ -135,14 +148,17 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
 /// The batch that starts at this step. `None` if any of its steps has started: they then resume one
 /// by one.
 fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
-    let batch = run
-        .plan
-        .span(|phase| phase.is_batch)
-        .filter(|batch| *batch.start() == index && *batch.end() > index)?;
-    batch
+    let batch = run.plan.span(|phase| phase.is_batch)?;
+    if *batch.start() != index || *batch.end() <= index {
+        return None;
+    }
+    if batch
         .clone()
-        .all(|index| run.progress(index) == Progress::Waiting)
-        .then_some(batch)
+        .any(|step| run.progress(step) != Progress::Waiting)
+    {
+        return None;
+    }
+    Some(batch)
 }
 
 struct Execution<'e, T, J> {
@@ -185,21 +201,23 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     ) -> Result<Next, StopReason> {
         let started = Instant::now();
         if self.plan.max_downtime.is_some()
-            && self
-                .plan
-                .downtime()
-                .is_some_and(|steps| *steps.start() < index)
+            && let Some(downtime) = self.plan.downtime()
+            && *downtime.start() < index
         {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason.clear();
         (self.options.report)(Event::Started { step: index });
+
         let may_be_applied = *progress != Progress::Waiting || step.when == When::UnlessApplied;
-        if (!may_be_applied || self.is_applied(index, step).await? == Applied::No)
-            && let repeat @ Next::Repeat(_) = self.apply(index, step, may_be_applied).await?
-        {
-            return Ok(repeat);
+        let is_applied = may_be_applied && self.is_applied(index, step).await? == Applied::Yes;
+        if !is_applied {
+            let next = self.apply(index, step, may_be_applied).await?;
+            if let Next::Repeat(_) = next {
+                return Ok(next);
+            }
         }
+
         self.wait_until(index, &step.ensures, None).await?;
         self.write(index, vec![JournalEvent::Done { step: index }])
             .await?;
@@ -224,51 +242,54 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 .cloned()
                 .collect::<Vec<_>>()
         };
+
         // The promotion is journaled only once the steps before it have succeeded: until then, an
         // undo does not need the candidate. Commands that coordinate it start before the other
         // steps of their batch.
-        let is_sent_in_order = |index: &usize| {
-            plan.step(*index)
-                .is_some_and(|step| !matches!(step.effect, Effect::Coordinate { .. }))
+        let promotion = if let Some(index) = plan.point_of_no_return()
+            && batch.contains(&index)
+            && let Some(step) = plan.step(index)
+            && !matches!(step.effect, Effect::Coordinate { .. })
+        {
+            index
+        } else {
+            first
         };
-        let promotion = plan
-            .point_of_no_return()
-            .filter(|step| batch.contains(step))
-            .filter(is_sent_in_order)
-            .unwrap_or(first);
+
         let mut requires = all(|step| &step.requires);
         self.wait_reason.clear();
-        for part in [first..promotion, promotion..last + 1]
-            .into_iter()
-            .filter(|part| !part.is_empty())
-        {
+        for part in [first..promotion, promotion..last + 1] {
+            if part.is_empty() {
+                continue;
+            }
+
             (self.options.report)(Event::Started { step: part.start });
             let done = (first..part.start).map(|step| JournalEvent::Done { step });
             let events = done
                 .chain(part.clone().map(|step| JournalEvent::Began { step }))
                 .collect();
-            match self
-                .prepare_attempt((part.start, last), &mem::take(&mut requires), None, events)
-                .await
-            {
+            // The preconditions of all steps are checked once, before the first part.
+            let checks = mem::take(&mut requires);
+            let prepared = self
+                .prepare_attempt(part.start, last, &checks, None, events)
+                .await;
+            match prepared {
                 Err(StopReason::Interrupted { .. }) => return Err(self.interrupted(part.start)),
                 prepared => prepared?,
             };
+
             if part.len() > 1 {
                 (self.options.report)(Event::Started { step: part.end - 1 });
             }
             let effects: Vec<&Effect> = steps(part.clone()).map(|step| &step.effect).collect();
-            match self
-                .send(
-                    &Wait::start(plan, part.end - 1, "sending the requests"),
-                    &effects,
-                )
-                .await?
-            {
+            let wait = Wait::start(plan, part.end - 1, "sending the requests");
+            match self.send(&wait, &effects).await? {
                 Ok(()) => {
-                    self.last_attempt = self
-                        .last_attempt
-                        .filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
+                    if let Some(checked) = self.last_attempt
+                        && checked.elapsed() > MAX_BATCH_CHECK_AGE
+                    {
+                        self.last_attempt = None;
+                    }
                 }
                 Err((index, SendError::Refused(why) | SendError::CopyOutdated(why))) => {
                     return Err(StopReason::Failed {
@@ -293,21 +314,17 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 }
             }
         }
+
         self.wait_until(last, &all(|step| &step.ensures), None)
             .await?;
-        self.write(
-            last,
-            (promotion..=last)
-                .map(|step| JournalEvent::Done { step })
-                .collect(),
-        )
-        .await?;
-        batch.for_each(|step| {
+        let done = (promotion..=last).map(|step| JournalEvent::Done { step });
+        self.write(last, done.collect()).await?;
+        for step in batch {
             (self.options.report)(Event::Done {
                 step,
                 took: started.elapsed(),
-            })
-        });
+            });
+        }
         Ok(())
     }
 
@@ -325,20 +342,21 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             },
             StopReason::Journal { .. } => return stop,
         };
-        match (self.journal.append(vec![event]).await, stop) {
-            (Ok(()), stop) => stop,
-            // A run that belongs to another process now must not be undone automatically.
-            (
-                Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })),
-                StopReason::Failed { step, .. },
-            )
-            | (Err(why), StopReason::Interrupted { step, .. } | StopReason::Journal { step, .. }) => {
-                StopReason::Journal { step, why }
-            }
-            (Err(error), StopReason::Failed { step, why }) => StopReason::Failed {
+        let Err(error) = self.journal.append(vec![event]).await else {
+            return stop;
+        };
+
+        // A failed run may be undone automatically, which must not happen once it belongs to
+        // another process.
+        let has_lost_lock = matches!(error, JournalError::TakenOver | JournalError::Locked { .. });
+        match stop {
+            StopReason::Failed { step, why } if !has_lost_lock => StopReason::Failed {
                 step,
                 why: format!("{why}; and {error}"),
             },
+            StopReason::Failed { step, .. }
+            | StopReason::Interrupted { step, .. }
+            | StopReason::Journal { step, .. } => StopReason::Journal { step, why: error },
         }
     }
 
@@ -370,7 +388,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// journal events of a first attempt.
     async fn prepare_attempt(
         &mut self,
-        (first, last): (usize, usize),
+        first: usize,
+        last: usize,
         requires: &[Check],
         applied_when: Option<&Check>,
         mut began: Vec<JournalEvent>,
@@ -378,15 +397,15 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let wait = Wait::start(self.plan, last, "the API server responds too slowly");
         let invariants = self.plan.invariants(first);
         let are_read_anyway = RequiredReads::of(requires).runs_probes();
+
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
             let overdue = self.overdue_checks(first);
-            let checks = [
-                requires,
-                if checks_all { &invariants } else { &[] },
-                &overdue,
-            ]
-            .concat();
+            let mut checks = requires.to_vec();
+            if checks_all {
+                checks.extend_from_slice(&invariants);
+            }
+            checks.extend_from_slice(&overdue);
             if self.wait_until(last, &checks, applied_when).await? == Applied::Yes {
                 return Ok(Applied::Yes);
             }
@@ -395,9 +414,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if !overdue.is_empty() {
                 self.roles_checked = Some(Stopwatch::start());
             }
-            if self.is_stale() && !checks_all || !self.overdue_checks(first).is_empty() {
+
+            // After a long wait, the checks that were left out are due as well.
+            let are_invariants_due = self.is_stale() && !checks_all;
+            if are_invariants_due || !self.overdue_checks(first).is_empty() {
                 continue;
             }
+
             self.last_attempt = Some(Stopwatch::start());
             if began.is_empty() {
                 self.journal
@@ -407,6 +430,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             } else {
                 self.write(first, mem::take(&mut began)).await?;
             }
+
+            // If the write was slow, the checks are outdated and must be repeated.
             if !self.is_stale() {
                 return Ok(Applied::No);
             }
@@ -414,12 +439,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Nobody has watched the failed primary while this run was interrupted or suspended.
+    /// Stops a failover that was interrupted or suspended before the fence: the failed primary may
+    /// have accepted writes meanwhile.
     fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
-        if self
-            .plan
-            .phase_of(step)
-            .is_some_and(|phase| phase.must_be_watched)
+        if let Some(phase) = self.plan.phase_of(step)
+            && phase.must_be_watched
             && self.planned.is_none_or(Stopwatch::was_suspended)
         {
             return Err(StopReason::Failed {
@@ -442,11 +466,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let is_due = self
             .roles_checked
             .is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
-        self.plan
-            .phase_of(index)
-            .filter(|_| is_due)
-            .map(|phase| phase.holds_after_absence.clone())
-            .unwrap_or_default()
+        if is_due && let Some(phase) = self.plan.phase_of(index) {
+            phase.holds_after_absence.clone()
+        } else {
+            Vec::new()
+        }
     }
 
     /// Sends the effect until it is applied or refused.
@@ -461,30 +485,26 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let mut unknown_outcomes = 0;
         let mut began = vec![JournalEvent::Began { step: index }];
         let started = Instant::now();
+
         loop {
-            let applied_when = step
-                .applied_when
-                .check()
-                .filter(|_| may_be_applied && !step.requires.is_empty());
-            if self
-                .prepare_attempt(
-                    (index, index),
-                    &step.requires,
-                    applied_when,
-                    mem::take(&mut began),
-                )
-                .await?
-                == Applied::Yes
-            {
+            // An earlier attempt may take effect late, and make its own preconditions false.
+            let applied_when = if may_be_applied && !step.requires.is_empty() {
+                step.applied_when.check()
+            } else {
+                None
+            };
+            let events = mem::take(&mut began);
+            let applied = self
+                .prepare_attempt(index, index, &step.requires, applied_when, events)
+                .await?;
+            if applied == Applied::Yes {
                 return Ok(Next::Following);
             }
+
             may_be_applied = true;
             let attempt = Instant::now();
-            let why = match self
-                .send(&wait, &[&step.effect])
-                .await?
-                .map_err(|(_, error)| error)
-            {
+            let sent = self.send(&wait, &[&step.effect]).await?;
+            let why = match sent.map_err(|(_, error)| error) {
                 Ok(()) => return Ok(Next::Following),
                 Err(SendError::Refused(why)) => {
                     return Err(StopReason::Failed { step: index, why });
@@ -493,6 +513,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
                     unknown_outcomes = 0;
+
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5)
                         .max(attempt.elapsed())
@@ -504,20 +525,21 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                         } else {
                             FIRST_PAUSE
                         };
-                    self.wait(
-                        &wait,
-                        self.downtime_interval(&wait)
-                            .map_or(backoff, |interval| interval.max(shortest)),
-                    )
-                    .await?;
+                    let delay = match self.downtime_interval(&wait) {
+                        Some(interval) => interval.max(shortest),
+                        None => backoff,
+                    };
+                    self.wait(&wait, delay).await?;
+
                     // The roles may have changed while this step waited.
-                    self.last_attempt = self
-                        .last_attempt
-                        .filter(|_| started.elapsed() <= MAX_CHECK_AGE);
+                    if started.elapsed() > MAX_CHECK_AGE {
+                        self.last_attempt = None;
+                    }
                     continue;
                 }
                 Err(SendError::OutcomeUnknown(why)) => why,
             };
+
             unknown_outcomes += 1;
             if self.is_applied(index, step).await? == Applied::Yes {
                 return Ok(Next::Following);
@@ -563,6 +585,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             step: wait.step,
             why,
         };
+
         let checked = self.last_attempt.unwrap_or_else(Stopwatch::start);
         let mut awake = checked;
         loop {
@@ -595,7 +618,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     awake = Stopwatch::start();
                     self.journal.renew_lock().await.map_err(journal_error)?;
                 }
-                () = options.interrupt.requested(), if is_interruptible => return Err(self.interrupted(wait.step)),
+                () = options.interrupt.requested(), if is_interruptible => {
+                    return Err(self.interrupted(wait.step));
+                }
             }
         }
     }
@@ -613,16 +638,15 @@ pub async fn first_step_blocker(
         return Ok(None);
     };
     let evaluate = async |checks: &[Check]| {
-        Ok::<_, ClusterError>(planner::judge(
-            checks,
-            plan,
-            &target.observe(RequiredReads::of(checks)).await?,
-        ))
+        let snapshot = target.observe(RequiredReads::of(checks)).await?;
+        Ok::<_, ClusterError>(planner::judge(checks, plan, &snapshot))
     };
+
     if first.requires.is_empty() {
         return Ok(None);
     }
-    if let (When::UnlessApplied, AppliedWhen::Observed(check)) = (first.when, &first.applied_when)
+    if first.when == When::UnlessApplied
+        && let AppliedWhen::Observed(check) = &first.applied_when
         && evaluate(slice::from_ref(check)).await? == Verdict::Holds
     {
         return Ok(None);

@@ -39,15 +39,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let Some(check) = step.applied_when.check() else {
             return Ok(Applied::No);
         };
+
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
             let target = self.target;
             let options = self.options;
-            let why = match with_ticks(target.observe(check.required_reads()), || {
-                wait.tick(target, options)
-            })
-            .await
-            {
+            let reading = target.observe(check.required_reads());
+            let why = match with_ticks(reading, || wait.tick(target, options)).await {
                 Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
@@ -74,6 +72,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         if checks.is_empty() {
             return Ok(Applied::No);
         }
+
         let reads = RequiredReads::of(checks)
             .and(applied_when.map(Check::required_reads).unwrap_or_default());
         let can_defer_probes = reads.runs_probes() && applied_when.is_none();
@@ -88,11 +87,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Some(interval) => interval,
                 None => pause.max(started.elapsed().min(MAX_BACKOFF)),
             };
-            let max_age = MAX_READ_AGE
-                + 2 * self
-                    .plan
-                    .probe_timeout
-                    .map_or(PROBE_TIMEOUT, Timeout::duration);
+
+            let probe_timeout = self
+                .plan
+                .probe_timeout
+                .map_or(PROBE_TIMEOUT, Timeout::duration);
+            let max_age = MAX_READ_AGE + 2 * probe_timeout;
             let verdict = match &observed {
                 Ok(_) if started.was_suspended() => {
                     Verdict::unknown("this process was suspended while it read the state")
@@ -119,18 +119,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 }
                 Verdict::Fails(objection) => wait.set_reason(objection.measured, objection.measure),
             }
-            let unmet_without_probes = observed
-                .as_ref()
-                .ok()
-                .filter(|_| can_defer_probes)
-                .and_then(|snapshot| {
-                    checks.iter().find(|check| {
-                        !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot)
-                    })
-                });
-            match unmet_without_probes {
-                Some(check) => self.wait_without_probes(&mut wait, check).await?,
-                None => self.wait(&wait, delay).await?,
+
+            if can_defer_probes
+                && let Ok(snapshot) = &observed
+                && let Some(check) = self.unmet_without_probes(checks, snapshot)
+            {
+                self.wait_without_probes(&mut wait, check).await?;
+            } else {
+                self.wait(&wait, delay).await?;
             }
             pause = (pause * 3 / 2).min(MAX_PAUSE);
         }
@@ -163,8 +159,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         Ok(())
     }
 
-    fn is_not_yet(&self, check: &Check, snapshot: &Snapshot) -> bool {
-        self.judge(check, snapshot).is(ObjectionKind::Transient)
+    /// The first check that needs only the API server, and does not hold yet.
+    fn unmet_without_probes<'c>(
+        &self,
+        checks: &'c [Check],
+        snapshot: &Snapshot,
+    ) -> Option<&'c Check> {
+        checks.iter().find(|check| {
+            !check.required_reads().runs_probes()
+                && self.judge(check, snapshot).is(ObjectionKind::Transient)
+        })
     }
 
     fn judge(&self, check: &Check, snapshot: &Snapshot) -> Verdict {
@@ -177,16 +181,20 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         wait: &Wait,
         reads: RequiredReads,
     ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
+        let reading = self.target.observe_while_waiting(reads);
+        let tick = || wait.tick(self.target, self.options);
         tokio::select! {
-            observed = with_ticks(self.target.observe_while_waiting(reads), || wait.tick(self.target, self.options)) => Ok(observed),
+            observed = with_ticks(reading, tick) => Ok(observed),
             () = self.options.interrupt.requested() => Err(self.interrupted(wait.step)),
         }
     }
 
     /// The interval for polling the API server, if writes are paused during this wait.
     pub(super) fn downtime_interval(&self, wait: &Wait) -> Option<Duration> {
-        self.is_in_write_pause(wait.step)
-            .then(|| poll_interval(wait, MIN_DOWNTIME_INTERVAL))
+        if !self.is_in_write_pause(wait.step) {
+            return None;
+        }
+        Some(poll_interval(wait, MIN_DOWNTIME_INTERVAL))
     }
 
     /// Whether writes are paused during this step.
@@ -199,32 +207,29 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// The limit of the downtime, if this step counts towards it. After the point of no return, an
     /// undo could lose data.
     pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
-        let counts =
-            *self.plan.downtime()?.start() < index && Some(index) <= self.plan.point_of_no_return();
-        self.plan
-            .max_downtime
-            .filter(|_| counts)
-            .map(Timeout::duration)
+        let downtime = self.plan.downtime()?;
+        let point_of_no_return = self.plan.point_of_no_return()?;
+        if index <= *downtime.start() || index > point_of_no_return {
+            return None;
+        }
+        self.plan.max_downtime.map(Timeout::duration)
     }
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let step = wait.step;
         let why = &wait.why;
-        let exceeded = self.downtime_limit(step).filter(|limit| {
-            self.down_since
-                .is_some_and(|since| since.elapsed() >= *limit)
-        });
-        let expired = if let Some(limit) = exceeded {
+        let expired = if let Some(limit) = self.downtime_limit(step)
+            && let Some(down_since) = self.down_since
+            && down_since.elapsed() >= limit
+        {
             format!(
                 "the downtime has reached {} s, the limit of --max-downtime",
                 limit.as_secs()
             )
         } else if wait.has_timed_out() {
             format!("timed out after {:?}", wait.timeout)
-        } else if self
-            .options
-            .deadline
-            .is_some_and(|deadline| Instant::now() >= deadline)
+        } else if let Some(deadline) = self.options.deadline
+            && Instant::now() >= deadline
         {
             "the run exceeded --timeout".to_owned()
         } else {
@@ -238,18 +243,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// After the point of no return, the limit of the downtime is only reported.
     fn overdue_note(&self, index: usize) -> Option<String> {
-        let limit = self
-            .plan
-            .max_downtime
-            .filter(|_| self.is_in_write_pause(index))?
-            .duration();
-        let note = format!(
+        let limit = self.plan.max_downtime?.duration();
+        if !self.is_in_write_pause(index) || self.down_since?.elapsed() < limit {
+            return None;
+        }
+        Some(format!(
             "; down for more than {} s (--max-downtime), but an undo could lose writes now",
             limit.as_secs()
-        );
-        self.down_since
-            .filter(|since| since.elapsed() >= limit)
-            .map(|_| note)
+        ))
     }
 
     /// Reports the wait and pauses, unless a timeout has expired.
@@ -335,25 +336,18 @@ impl Wait {
 
     /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
-        let step = self.step;
-        let since = self.started.elapsed();
-        let timeout = self.timeout;
-        let progress = self.progress;
         Event::Waiting {
-            step,
+            step: self.step,
             why,
-            since,
-            timeout,
-            progress,
+            since: self.elapsed(),
+            timeout: self.timeout,
+            progress: self.progress,
         }
     }
 
     /// Reports that the wait continues, and which server does not respond.
     pub(super) fn tick<T: ExecutionTarget>(&self, target: &T, options: &ExecutionOptions<'_>) {
         if let Some((activity, measure)) = target.current_activity() {
-            let step = self.step;
-            let since = self.started.elapsed();
-            let timeout = self.timeout;
             let progress = measure.map(|Measure { remaining, total }| {
                 let total = total.unwrap_or(remaining);
                 Amount {
@@ -361,14 +355,16 @@ impl Wait {
                     total,
                 }
             });
-            return (options.report)(Event::Waiting {
-                step,
+            (options.report)(Event::Waiting {
+                step: self.step,
                 why: activity,
-                since,
-                timeout,
+                since: self.elapsed(),
+                timeout: self.timeout,
                 progress,
             });
+            return;
         }
+
         let unresponsive = target
             .unresponsive_server()
             .map(|unresponsive| format!("; {unresponsive}"))

@@ -16,7 +16,7 @@ pub trait ExecutionTarget {
     /// If it cannot be read now.
     async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
 
-    /// Like [`Self::observe`], while a step waits for its checks. Unlike that, it may act: an
+    /// Like [`Self::observe`], while a step waits for its checks. This method may also act: an
     /// evicted server that still runs gets its shutdown command again.
     ///
     /// # Errors

@@ -80,12 +80,13 @@ pub(super) fn open(
     if location == JournalLocation::Cluster {
         remove_file(&path)?;
     }
+
     let mut file = open_private(&directory, &path)?;
     if file.metadata().map_err(disk_error(&path))?.len() == 0 {
         let mut lines = to_json_line(&run.plan);
-        run.entries
-            .iter()
-            .for_each(|entry| lines.push_str(&to_json_line(entry)));
+        for entry in &run.entries {
+            lines.push_str(&to_json_line(entry));
+        }
         if let Err(error) = file
             .write_all(lines.as_bytes())
             .and_then(|()| file.sync_all())
@@ -105,12 +106,16 @@ pub(super) fn is_own(run: &Run) -> bool {
     let workload = &run.plan.workload;
     let id = &run.plan.id.0;
     [LOCAL_EXTENSION, COPY_EXTENSION].iter().any(|extension| {
-        let text = directory(workload).ok().and_then(|directory| {
-            fs::read_to_string(directory.join(format!("{id}{extension}"))).ok()
-        });
-        let Some(Ok(copy)) = text.map(|text| parse_run(workload, id, &text)) else {
+        let Ok(directory) = directory(workload) else {
             return false;
         };
+        let Ok(text) = fs::read_to_string(directory.join(format!("{id}{extension}"))) else {
+            return false;
+        };
+        let Ok(copy) = parse_run(workload, id, &text) else {
+            return false;
+        };
+
         // The file is written first, so the entries of its last write may be missing in the
         // cluster.
         let is_one_write =
@@ -161,14 +166,7 @@ pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalErro
 fn list_dir(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
-        Err(error)
-            if matches!(
-                error.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-            ) =>
-        {
-            return Ok(Vec::new());
-        }
+        Err(error) if is_missing(&error) => return Ok(Vec::new()),
         Err(error) => return Err(disk_error(directory)(error)),
     };
     entries
@@ -196,23 +194,24 @@ pub(super) fn remove(
         JournalLocation::Local => &[LOCAL_EXTENSION][..],
         JournalLocation::Cluster => &[COPY_EXTENSION, FOREIGN_EXTENSION],
     };
-    extensions
-        .iter()
-        .try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
+    for extension in extensions {
+        remove_file(&directory.join(format!("{id}{extension}")))?;
+    }
+    Ok(())
 }
 
 fn remove_file(path: &Path) -> Result<(), JournalError> {
     match fs::remove_file(path) {
-        Err(error)
-            if !matches!(
-                error.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-            ) =>
-        {
-            Err(disk_error(path)(error))
-        }
+        Err(error) if !is_missing(&error) => Err(disk_error(path)(error)),
         Ok(()) | Err(_) => Ok(()),
     }
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+    )
 }
 
 /// Locks a StatefulSet on this machine, until the file is closed.

@@ -13,17 +13,18 @@ use super::{
     SUCCESSOR_UID_LABEL, disk, lease, to_json_line,
 };
 use crate::cluster::{Api, Cluster, Stopwatch, Stored};
-use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, Workload};
+use crate::model::{Gap, Namespace, Resource, Rule, RunState, Snapshot, UnfinishedRun, Workload};
 use crate::plan::{
-    Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef,
+    Goal, JournalEntry, JournalEvent, OnInterruption, Permission, Plan, Run, RunStatus, WorkloadRef,
 };
 use crate::planner;
 
 /// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
+/// <https://kubernetes.io/docs/concepts/configuration/configmap/>
 const MAX_PLAN_BYTES: usize = 768 << 10;
 
-/// How many finished runs are kept, and as many of rolling restarts, which have one for each
-/// member.
+/// How many finished runs are kept. Restarts are counted separately, because a rolling restart has
+/// one run for each member.
 const HISTORY_LIMIT: usize = 10;
 
 /// Where journals are stored (`--journal`).
@@ -138,8 +139,8 @@ impl Journals<'_> {
         let mut sets = [&self.others, planned].concat();
         // By name: a StatefulSet that was recreated has the same Lease.
         sets.retain(|set| set.name != self.workload.name);
-        sets.sort_by(|one, other| one.name.cmp(&other.name));
-        sets.dedup_by(|one, other| one.name == other.name);
+        sets.sort_by(|left, right| left.name.cmp(&right.name));
+        sets.dedup_by(|left, right| left.name == right.name);
         sets
     }
 
@@ -167,6 +168,7 @@ impl Journals<'_> {
         if self.location == JournalLocation::Cluster && stored_plan.len() > MAX_PLAN_BYTES {
             return Err(JournalError::TooLarge(stored_plan.len() >> 10));
         }
+
         let configmap = json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
@@ -284,40 +286,41 @@ impl Journals<'_> {
     ) -> Result<RunJournal<'_>, JournalError> {
         let waiting = Stopwatch::start();
         let lease = self.acquire(&self.workload).await?;
+
         let mut other_leases = Vec::new();
         let opened = async {
-            // Only until the journal exists: from then on, its unfinished run blocks the changes of
-            // the other StatefulSets.
+            // The other StatefulSets are locked only until the journal exists. From then on, the
+            // unfinished run blocks changes to them.
             for set in self.others_with(&run.plan.others) {
                 other_leases.extend(self.acquire(&set).await?);
             }
-            // Always taken, so that runs with local and cluster journals exclude each other on this
-            // machine.
+            // The file lock is always taken, so that runs with local and cluster journals exclude
+            // each other on this machine.
             let file_lock = match disk::lock(&self.workload) {
                 // A suspended process keeps its file lock, but has lost the Lease.
                 Err(JournalError::Locked { .. }) if self.take_over && lease.is_some() => None,
                 locked => Some(locked?),
             };
+
             self.check_unchanged(&run.plan, expected).await?;
             if waiting.was_suspended() {
                 return Err(JournalError::Suspended);
             }
+
             let is_new = expected != Some(run);
             let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
-            Ok((
-                file_lock,
-                file,
-                if lease.is_some() {
-                    configmap.await?
-                } else {
-                    Stored::default()
-                },
-            ))
+            let configmap = if lease.is_some() {
+                configmap.await?
+            } else {
+                Stored::default()
+            };
+            Ok((file_lock, file, configmap))
         };
         let opened = opened.await;
         for other in other_leases {
             other.release(self.cluster).await;
         }
+
         match opened {
             Ok((file_lock, file, configmap)) => {
                 let remote = lease.map(|lease| self.remote(lease, run, &configmap));
@@ -364,6 +367,7 @@ impl Journals<'_> {
                 "ownerReferences": storage.owners,
             },
         });
+
         // The newest first: without the journal of its undo, a run would be unfinished again.
         let own = self
             .runs()
@@ -371,13 +375,14 @@ impl Journals<'_> {
             .runs
             .into_iter()
             .rev()
-            .filter(|one| one.workload.name == successor.name && one.uid.is_some());
+            .filter(|stored| stored.workload.name == successor.name && stored.uid.is_some());
         for stored in own {
             self.configmaps()
                 .patch(&self.configmap_name(&stored.id), &patch)
                 .await
                 .map_err(JournalError::Cluster)?;
         }
+
         lease::api(self.cluster, &storage.namespace)
             .patch(&storage.name, &patch)
             .await
@@ -397,6 +402,7 @@ impl Journals<'_> {
             stored.workload.name == self.workload.name
                 && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
         });
+
         let is_restart = |stored: &&StoredRun| {
             let original = stored.run.as_ref().ok().map(|run| run.plan.original_run());
             let mut goals = found
@@ -405,13 +411,13 @@ impl Journals<'_> {
                 .map(|run| &run.plan.goal);
             goals.any(|goal| matches!(goal, Goal::Restart { .. } | Goal::Rollout { .. }))
         };
-        let kinds: [Vec<&StoredRun>; 2] =
-            found.runs.iter().partition::<Vec<_>, _>(is_restart).into();
-        let oldest = kinds.iter().flat_map(|runs| {
+        let (restarts, others): (Vec<_>, Vec<_>) = found.runs.iter().partition(is_restart);
+        let oldest = [&restarts, &others].into_iter().flat_map(|runs| {
             runs.iter()
                 .take(runs.len().saturating_sub(HISTORY_LIMIT))
                 .take_while(|old| Some(&old.id) != needed.as_ref())
         });
+
         for old in oldest {
             if let Some(uid) = &old.uid
                 && self
@@ -430,108 +436,103 @@ impl Journals<'_> {
 
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
     async fn unfinished_runs(&self, found: &StoredRuns, snapshot: &Snapshot) -> Vec<UnfinishedRun> {
-        let describe = |set: &WorkloadRef, summary, changes, state| UnfinishedRun {
-            workload: self
-                .others
-                .iter()
-                .find(|other| other.name == set.name)
-                .unwrap_or(&self.workload)
-                .uid
-                .clone(),
-            summary,
-            changes,
-            is_migration: false,
-            members: Vec::new(),
-            moves_primary: false,
-            state,
-        };
         let Some(stored) = found.unfinished() else {
-            let promotion = found.abandoned_promotion().map(|run| {
-                let promoted =
-                    run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
-                (
-                    run,
-                    RunState::Abandoned {
-                        needs_fence: promoted || run.undo_violates(crate::model::Rule::StaleData),
-                    },
-                )
-            });
-            let latest = found.readable().rfind(|run| {
-                !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
-                    && !matches!(run.status(), RunStatus::Undone { .. })
-            });
-            let migration = latest.filter(|run| {
-                run.status() == RunStatus::Abandoned && run.restored_primary().is_some()
-            });
-            let eviction = migration
-                .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
-                .map(|run| (run, RunState::PrimaryEvicted));
-            let abandoned = promotion.into_iter().chain(eviction);
-            return abandoned
-                .map(|(run, state)| {
-                    describe(
-                        &run.plan.workload,
-                        format!("{} was abandoned", run.plan.goal),
-                        Vec::new(),
-                        state,
-                    )
-                })
-                .collect();
+            return self.abandoned_runs(found);
         };
         let run = match &stored.run {
             Ok(run) => run,
             Err(error) => {
-                return vec![describe(
-                    &stored.workload,
-                    format!("{}: {error}", stored.id),
-                    vec!["unknown".to_owned()],
-                    RunState::NeedsResume,
-                )];
+                let summary = format!("{}: {error}", stored.id);
+                return vec![UnfinishedRun {
+                    changes: vec!["unknown".to_owned()],
+                    ..self.describe(&stored.workload, summary, RunState::NeedsResume)
+                }];
             }
         };
-        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some()
-        {
+
+        let is_running =
+            run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some();
+        let state = if is_running {
             RunState::Running
-        } else if run.on_interruption() != crate::plan::OnInterruption::Resume {
+        } else if run.on_interruption() != OnInterruption::Resume {
             RunState::NeedsUndo
         } else {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
-        let changes = run
-            .lasting_effects()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        let is_migration = matches!(run.plan.goal, Goal::Migrate { .. });
-        let goal = &found
+
+        let Some(mut summary) = run.unfinished_summary() else {
+            return Vec::new();
+        };
+        if state == RunState::Running
+            && let Some(step) = run.plan.step(run.steps_done())
+        {
+            summary = format!("{summary}; now: {}", step.effect);
+        }
+
+        // An undo affects the members of the run that it reverts.
+        let original = found
             .readable()
-            .find(|one| one.plan.id == *run.plan.original_run())
-            .unwrap_or(run)
-            .plan
-            .goal;
+            .find(|other| other.plan.id == *run.plan.original_run());
+        let goal = &original.unwrap_or(run).plan.goal;
         let set = snapshot
             .workloads
             .iter()
             .find(|set| set.meta.uid == stored.workload.uid);
-        let members = set.map(|set| goal.members(set)).unwrap_or_default();
-        let moves_primary = goal.new_primary().is_some();
-        let describe = |summary| UnfinishedRun {
-            is_migration,
-            members,
-            moves_primary,
-            ..describe(&stored.workload, summary, changes, state)
+        vec![UnfinishedRun {
+            changes: run
+                .lasting_effects()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            is_migration: matches!(run.plan.goal, Goal::Migrate { .. }),
+            members: set.map(|set| goal.members(set)).unwrap_or_default(),
+            moves_primary: goal.new_primary().is_some(),
+            ..self.describe(&stored.workload, summary, state)
+        }]
+    }
+
+    /// The abandoned promotion, and the abandoned migration that has evicted a primary.
+    fn abandoned_runs(&self, found: &StoredRuns) -> Vec<UnfinishedRun> {
+        let describe = |run: &Run, state| {
+            let summary = format!("{} was abandoned", run.plan.goal);
+            self.describe(&run.plan.workload, summary, state)
         };
-        let step = run
-            .plan
-            .step(run.steps_done())
-            .filter(|_| state == RunState::Running);
-        let now = step
-            .map(|step| format!("; now: {}", step.effect))
-            .unwrap_or_default();
-        Vec::from_iter(
-            run.unfinished_summary()
-                .map(|summary| describe(summary + &now)),
-        )
+        let mut abandoned = Vec::new();
+
+        if let Some(run) = found.abandoned_promotion() {
+            let promoted =
+                run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
+            let needs_fence = promoted || run.undo_violates(Rule::StaleData);
+            abandoned.push(describe(run, RunState::Abandoned { needs_fence }));
+        }
+
+        let latest = found.readable().rfind(|run| {
+            !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
+                && !matches!(run.status(), RunStatus::Undone { .. })
+        });
+        if let Some(run) = latest
+            && run.status() == RunStatus::Abandoned
+            && run.restored_primary().is_some()
+            && matches!(run.plan.goal, Goal::Migrate { .. })
+        {
+            abandoned.push(describe(run, RunState::PrimaryEvicted));
+        }
+        abandoned
+    }
+
+    /// Describes a run of `set`, without its changes and members.
+    fn describe(&self, set: &WorkloadRef, summary: String, state: RunState) -> UnfinishedRun {
+        // The StatefulSet is found by name, because a recreation changes its uid.
+        let current = self.others.iter().find(|other| other.name == set.name);
+        UnfinishedRun {
+            workload: current.unwrap_or(&self.workload).uid.clone(),
+            summary,
+            changes: Vec::new(),
+            is_migration: false,
+            members: Vec::new(),
+            moves_primary: false,
+            state,
+        }
     }
 }
 
@@ -545,12 +546,8 @@ pub async fn read_unfinished(
 ) {
     let mut runs = Vec::new();
     let refs = |sets: Vec<&Workload>| sets.into_iter().map(WorkloadRef::of).collect::<Vec<_>>();
-    for mut others in snapshot
-        .databases()
-        .into_iter()
-        .map(refs)
-        .collect::<Vec<_>>()
-    {
+    let databases: Vec<_> = snapshot.databases().into_iter().map(refs).collect();
+    for mut others in databases {
         let journals = Journals {
             cluster,
             workload: others.remove(0),
@@ -561,23 +558,30 @@ pub async fn read_unfinished(
             now,
             take_over: false,
         };
-        let why = match journals.runs().await {
-            Ok(found) => {
-                runs.extend(journals.unfinished_runs(&found, snapshot).await);
-                let sets = journals.others.iter().chain([&journals.workload]);
-                snapshot.last_promoted.extend(
-                    sets.filter_map(|set| Some((set.uid.clone(), found.last_promoted()?.clone()))),
-                );
-                continue;
+        let found = match journals.runs().await {
+            Ok(found) => found,
+            Err(error) => {
+                let why = if let JournalError::Cluster(cause) = &error {
+                    cause.to_string()
+                } else {
+                    error.to_string()
+                };
+                snapshot.record_gap(Gap {
+                    resource: Resource::Runs,
+                    why,
+                    attempted: true,
+                });
+                return;
             }
-            Err(JournalError::Cluster(error)) => error.to_string(),
-            Err(error) => error.to_string(),
         };
-        return snapshot.record_gap(Gap {
-            resource: Resource::Runs,
-            why,
-            attempted: true,
-        });
+
+        runs.extend(journals.unfinished_runs(&found, snapshot).await);
+        if let Some(promoted) = found.last_promoted() {
+            let sets = journals.others.iter().chain([&journals.workload]);
+            snapshot
+                .last_promoted
+                .extend(sets.map(|set| (set.uid.clone(), promoted.clone())));
+        }
     }
     snapshot.runs = Some(runs);
 }

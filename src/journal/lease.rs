@@ -1,5 +1,6 @@
 //! The lock of a StatefulSet: a Lease that is renewed during a run, and can be taken over once its
 //! holder has died.
+//! <https://kubernetes.io/docs/concepts/architecture/leases/>
 
 use std::time::Duration;
 
@@ -64,6 +65,7 @@ impl Lease {
             },
             "spec": spec(holder, now),
         });
+
         let mut attempts = 0;
         let acquired_lease = loop {
             attempts += 1;
@@ -80,6 +82,7 @@ impl Lease {
                 acquired_lease => break acquired_lease?,
             }
         };
+
         Ok(Self {
             namespace: storage.namespace.clone(),
             name: storage.name.clone(),
@@ -99,7 +102,10 @@ impl Lease {
             .get(&storage.name)
             .await
             .ok()?;
-        (!is_released(&found) && !has_expired(&found, now)).then(|| locked_error(&found))
+        if is_released(&found) || has_expired(&found, now) {
+            return None;
+        }
+        Some(locked_error(&found))
     }
 
     /// Renews the Lease when due. An unresponsive API server does not stop the run: no step starts
@@ -147,12 +153,14 @@ impl Lease {
                 .map_err(JournalError::Cluster)?,
             written => written.map_err(JournalError::Cluster)?,
         };
+
         if holder(&lease).is_empty() {
             return Err(JournalError::TakenOver);
         }
         if acquire_time(&lease) != self.acquired {
             return Err(locked_error(&lease));
         }
+
         lease.version().clone_into(&mut self.version);
         self.renewed = Stopwatch::start();
         Ok(())
@@ -181,6 +189,7 @@ async fn acquire_existing(
         .get(&storage.name)
         .await
         .map_err(JournalError::Cluster)?;
+
     let mut now = now;
     if take_over == TakeOver::No && !is_released(&found) {
         // To allow for clock skew, wait one lease duration and acquire the Lease only if it was not
@@ -191,6 +200,7 @@ async fn acquire_existing(
         tokio::time::sleep(LEASE_DURATION).await;
         now += LEASE_DURATION;
     }
+
     let metadata = json!({
         "resourceVersion": found.version(),
         "annotations": {PROCESS_ANNOTATION: process::current_identity()},
@@ -406,7 +416,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_the_same_user_has_taken_over_is_noticed() {
-        const LEASE: &str = r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "2026-01-01T00:00:00.000002Z"}}"#;
+        const LEASE: &str = r#"{
+            "metadata": {"resourceVersion": "9"},
+            "spec": {"holderIdentity": "me", "acquireTime": "2026-01-01T00:00:00.000002Z"}
+        }"#;
         for (acquired, still_held) in [
             ("2026-01-01T00:00:00.000002Z", true),
             ("2026-01-01T00:00:00.000001Z", false),
@@ -431,7 +444,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_expired_lease_is_watched_before_it_is_taken_over() {
-        const LEASE: &str = r#"{"spec": {"holderIdentity": "other", "renewTime": "1969-01-01T00:00:00Z", "leaseDurationSeconds": 30}}"#;
+        const LEASE: &str = r#"{
+            "spec": {"holderIdentity": "other", "renewTime": "1969-01-01T00:00:00Z",
+                     "leaseDurationSeconds": 30}
+        }"#;
         for (renewed, free) in [(false, true), (true, false)] {
             let cluster = mock_cluster(move |method| match method {
                 "POST" => (409, "{}"),

@@ -10,7 +10,9 @@ pub(super) fn current_identity() -> Option<String> {
     let pid = std::process::id().to_string();
     // `/proc` may belong to another PID namespace.
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    (stat.split(' ').next() == Some(&pid)).then_some(())?;
+    if stat.split(' ').next() != Some(&pid) {
+        return None;
+    }
     let scope = pid_scope()?;
     Some(format!("{scope} {pid} {}", start_time(&stat)?))
 }
@@ -25,6 +27,7 @@ pub(super) fn has_ended(process: &str) -> bool {
     if pid_scope().as_deref() != Some(scope) || !Path::new("/proc/1").exists() {
         return false;
     }
+
     let directory = Path::new("/proc").join(pid);
     match fs::read_to_string(directory.join("stat")) {
         Ok(line) => start_time(&line).is_some_and(|other| other != start),
@@ -35,9 +38,10 @@ pub(super) fn has_ended(process: &str) -> bool {
 fn parse_identity(process: &str) -> Option<(&str, &str, &str)> {
     let (rest, start) = process.rsplit_once(' ')?;
     let (scope, pid) = rest.rsplit_once(' ')?;
-    pid.bytes()
-        .all(|byte| byte.is_ascii_digit())
-        .then_some((scope, pid, start))
+    if !pid.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    Some((scope, pid, start))
 }
 
 fn pid_scope() -> Option<String> {
@@ -48,6 +52,7 @@ fn pid_scope() -> Option<String> {
 
 /// The start time of a process, in clock ticks. The preceding `comm` field may contain spaces and
 /// parentheses.
+/// <https://man7.org/linux/man-pages/man5/proc_pid_stat.5.html>
 fn start_time(stat: &str) -> Option<&str> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(19)
 }

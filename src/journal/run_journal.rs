@@ -87,18 +87,33 @@ impl Journal for RunJournal<'_> {
                 event,
             })
             .collect();
+
         disk::append(&mut self.file, &self.run, &new)?;
         let before = serialize_entries(&self.run.entries);
         self.run.entries.extend(new);
         let after = serialize_entries(&self.run.entries);
-        match &mut self.remote {
-            Some(remote) => {
-                remote
-                    .write((&before, &after), begins.then_some(self.now))
-                    .await
-            }
-            None => Ok(()),
+
+        let Some(remote) = &mut self.remote else {
+            return Ok(());
+        };
+        let written = retry_while_outcome_unknown(async || {
+            write(
+                &remote.configmaps,
+                &remote.name,
+                &mut remote.version,
+                &before,
+                &after,
+            )
+            .await
+        });
+        if !begins {
+            return written.await;
         }
+
+        // A step may begin only while this process holds the Lease. Database clients may be blocked
+        // meanwhile, so both requests are sent concurrently.
+        let (written, held) = tokio::join!(written, remote.lease.confirm(remote.cluster, self.now));
+        held.and(written)
     }
 
     async fn renew_lock(&mut self) -> Result<(), JournalError> {
@@ -113,32 +128,6 @@ impl Journal for RunJournal<'_> {
             Some(remote) => remote.lease.confirm(remote.cluster, self.now).await,
             None => Ok(()),
         }
-    }
-}
-
-impl Remote<'_> {
-    /// Writes the entries, retrying while the outcome is unknown. If `confirm` is set, also renews
-    /// the Lease.
-    async fn write(
-        &mut self,
-        entries: (&str, &str),
-        confirm: Option<fn() -> Timestamp>,
-    ) -> Result<(), JournalError> {
-        let Self {
-            cluster,
-            configmaps,
-            name,
-            version,
-            lease,
-        } = self;
-        let written =
-            retry_while_outcome_unknown(async || write(configmaps, name, version, entries).await);
-        let Some(now) = confirm else {
-            return written.await;
-        };
-        // Database clients may be blocked during this step, so send both requests concurrently.
-        let (written, held) = tokio::join!(written, lease.confirm(cluster, now));
-        held.and(written)
     }
 }
 
@@ -164,7 +153,8 @@ async fn write(
     configmaps: &Api<'_, ConfigMap>,
     name: &str,
     version: &mut String,
-    (before, after): (&str, &str),
+    before: &str,
+    after: &str,
 ) -> Result<(), JournalError> {
     loop {
         let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": after}});
@@ -175,6 +165,7 @@ async fn write(
             }
             written => written.map_err(JournalError::Cluster)?,
         };
+
         let entries = found.value("entries");
         if entries != after && entries != before {
             return Err(JournalError::TakenOver);

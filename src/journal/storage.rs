@@ -24,6 +24,7 @@ impl Storage {
         } = workload;
         match other.filter(|other| *other != namespace) {
             // Kubernetes deletes an object whose owner is in another namespace.
+            // <https://kubernetes.io/docs/concepts/overview/working-with-objects/owners-dependents/>
             Some(other) => Self {
                 namespace: other.clone(),
                 name: format!("kubectl-stateful.{namespace}.{name}"),

@@ -87,10 +87,12 @@ impl StoredRuns {
                 .rev()
                 .take_while(|run| run.status() == RunStatus::Abandoned)
         };
-        let with_changes = abandoned()
-            .find(|run| !is_repair(run))
-            .filter(|run| run.changes().next().is_some());
-        with_changes.or_else(|| abandoned().next().filter(is_repair))
+        if let Some(run) = abandoned().find(|run| !is_repair(run))
+            && run.changes().next().is_some()
+        {
+            return Some(run);
+        }
+        abandoned().next().filter(is_repair)
     }
 
     /// The runs that can be read, oldest first.
@@ -104,7 +106,7 @@ impl StoredRuns {
             .first()
             .and_then(|part| part.cluster_unreadable.clone());
         let mut runs: Vec<StoredRun> = parts.into_iter().flat_map(|part| part.runs).collect();
-        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
+        sort_oldest_first(&mut runs);
         Self {
             runs,
             cluster_unreadable,
@@ -117,7 +119,8 @@ impl StoredRuns {
         cluster_unreadable: Option<String>,
     ) -> Self {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
-        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
+        sort_oldest_first(&mut runs);
+
         let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
         let undos: Vec<Run> = runs
             .iter()
@@ -135,6 +138,10 @@ impl StoredRuns {
             cluster_unreadable,
         }
     }
+}
+
+fn sort_oldest_first(runs: &mut [StoredRun]) {
+    runs.sort_by(|left, right| (left.created, &left.id).cmp(&(right.created, &right.id)));
 }
 
 /// Reads the runs of StatefulSets of one namespace, in the cluster and on this machine, with one
@@ -159,23 +166,21 @@ pub async fn list_runs(
         }
         Err(error) => return Err(JournalError::Cluster(error)),
     };
+
     let runs_of = |workload: &WorkloadRef| {
         let storage = Storage::of(workload, other);
-        let own = configmaps
-            .iter()
-            .filter(|one| one.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str()));
+        let own = configmaps.iter().filter(|configmap| {
+            configmap.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str())
+        });
         let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
         let in_cluster = own
             .chain(runs_of_predecessors(&configmaps, workload, &storage))
             .collect();
-        Ok(StoredRuns::of(
-            in_cluster,
-            disk::runs(workload)?
-                .into_iter()
-                .map(|run| local_run(workload, run))
-                .collect(),
-            unreadable.clone(),
-        ))
+        let on_disk = disk::runs(workload)?
+            .into_iter()
+            .map(|(id, run)| local_run(workload, id, run))
+            .collect();
+        Ok(StoredRuns::of(in_cluster, on_disk, unreadable.clone()))
     };
     workloads.iter().map(runs_of).collect()
 }
@@ -187,41 +192,38 @@ fn runs_of_predecessors(
     workload: &WorkloadRef,
     storage: &Storage,
 ) -> Vec<StoredRun> {
-    let read = |configmap: &Stored<ConfigMap>| {
-        let uid = configmap
-            .label(STATEFULSET_UID_LABEL)
-            .filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
-        let stored = parse_configmap(
-            configmap,
-            &WorkloadRef {
-                uid: uid.into(),
-                ..workload.clone()
-            },
-            storage,
-        )?;
-        stored.run.is_ok().then(|| {
-            (
-                stored,
-                configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str()),
-            )
-        })
-    };
-    let (passed_on, others): (Vec<_>, Vec<_>) = configmaps
-        .iter()
-        .filter_map(read)
-        .partition(|(_, is_passed_on)| *is_passed_on);
-    let mut runs = StoredRuns::of(
-        others.into_iter().map(|(stored, _)| stored).collect(),
-        Vec::new(),
-        None,
-    )
-    .runs;
+    let mut passed_on = Vec::new();
+    let mut others = Vec::new();
+    for configmap in configmaps {
+        let Some(uid) = configmap.label(STATEFULSET_UID_LABEL) else {
+            continue;
+        };
+        if uid == workload.uid.as_str() || !is_name(uid) {
+            continue;
+        }
+
+        let predecessor = WorkloadRef {
+            uid: uid.into(),
+            ..workload.clone()
+        };
+        if let Some(stored) = parse_configmap(configmap, &predecessor, storage)
+            && stored.run.is_ok()
+        {
+            if configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str()) {
+                passed_on.push(stored);
+            } else {
+                others.push(stored);
+            }
+        }
+    }
+
+    let mut runs = StoredRuns::of(others, Vec::new(), None).runs;
     runs.retain(|stored| {
         stored.run.as_ref().is_ok_and(|run| {
             run.plan.is_recreation() && run.is_unfinished() && run.has_started_point_of_no_return()
         })
     });
-    runs.extend(passed_on.into_iter().map(|(stored, _)| stored));
+    runs.extend(passed_on);
     runs
 }
 
@@ -238,11 +240,12 @@ pub async fn unfinished_recreations(
     let configmaps = api.list_labelled(MANAGED_BY, MANAGER).await?;
     let plans = configmaps
         .iter()
-        .filter_map(|one| Run::read(one.value("plan"), "").ok());
+        .filter_map(|configmap| Run::read(configmap.value("plan"), "").ok());
     let names: BTreeSet<_> = plans
         .filter(|run| run.plan.is_recreation())
         .map(|run| run.plan.workload.name)
         .collect();
+
     let deleted = names.into_iter().filter_map(|name| {
         let absent = WorkloadRef {
             namespace: namespace.clone(),
@@ -283,7 +286,7 @@ pub(super) fn parse_configmap(
     })
 }
 
-fn local_run(workload: &WorkloadRef, (id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
+fn local_run(workload: &WorkloadRef, id: String, run: Result<Run, Unreadable>) -> StoredRun {
     let created = run
         .as_ref()
         .ok()

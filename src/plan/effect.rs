@@ -158,6 +158,7 @@ pub enum Effect {
     Rebind(Box<Rebinding>),
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint,
     /// Kubernetes force-deletes the pods there and detaches their volumes without its kubelet.
+    /// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
     OutOfService {
         node: ObjectRef,
         /// Whether to add the taint.
@@ -173,6 +174,7 @@ pub enum Effect {
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
+    /// <https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/>
     Evict { pod: ObjectRef },
     /// One stage of a migration that copies or rebuilds volumes.
     Relocate {
@@ -207,10 +209,10 @@ pub struct BoundVolume {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rebinding {
     pub member: PodName,
-    /// The member that has had them.
+    /// The member to which the volumes belonged before.
     pub source: PodName,
     pub claims: Vec<ReboundClaim>,
-    /// Whether it stays fenced.
+    /// Whether `member` stays fenced.
     pub fenced: bool,
 }
 
@@ -221,7 +223,7 @@ pub struct ReboundClaim {
     pub name: String,
     pub from: ObjectRef,
     pub to: ObjectRef,
-    /// When the PVC that has had the new PV was created.
+    /// The creation time of the PVC to which the new PV was bound before.
     pub data_since: Option<jiff::Timestamp>,
 }
 
@@ -229,16 +231,16 @@ pub struct ReboundClaim {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HelperVolumes {
-    /// Those of a fenced member, through temporary PVCs.
+    /// The volumes of a fenced member, through temporary PVCs.
     Fenced(Vec<BoundVolume>),
     /// The new volumes of a rebuild.
     Replacements,
-    /// Those of a member that is added. Their PVCs are created from the templates.
+    /// The volumes of a member that is added. Their PVCs are created from the templates.
     First,
 }
 
 impl HelperVolumes {
-    /// The fenced ones, if any.
+    /// The fenced volumes, if any.
     pub fn fenced(&self) -> &[BoundVolume] {
         if let Self::Fenced(volumes) = self {
             volumes
@@ -485,18 +487,10 @@ impl Effect {
             Self::Command { pod, operation, .. } | Self::Poll { pod, operation, .. } => {
                 vec![(&pod.name, operation)]
             }
-            Self::Pipe {
-                from: one,
-                into: other,
-                ..
-            }
-            | Self::Coordinate {
-                trigger: one,
-                waiter: other,
-                ..
-            } => {
-                vec![of(one), of(other)]
-            }
+            Self::Pipe { from, into, .. } => vec![of(from), of(into)],
+            Self::Coordinate {
+                trigger, waiter, ..
+            } => vec![of(trigger), of(waiter)],
             Self::Poolers { commands, .. } => commands.iter().map(of).collect(),
             Self::PipeToNewPod {
                 from,
@@ -616,10 +610,12 @@ impl Effect {
                 vec![Permission::new("delete", "", "persistentvolumeclaims")]
             }
             Self::DeleteVolume { orphaned, .. } => {
-                let verbs = ["get", "list", "patch"]
-                    .into_iter()
-                    .chain(orphaned.then_some("delete"));
+                let mut verbs = vec!["get", "list", "patch"];
+                if *orphaned {
+                    verbs.push("delete");
+                }
                 verbs
+                    .into_iter()
                     .map(|verb| Permission::new(verb, "", "persistentvolumes"))
                     .collect()
             }
@@ -646,14 +642,14 @@ impl Effect {
             Self::Wait { .. } => Vec::new(),
             Self::RunHelperPod(helper) => helper.permissions(),
             Self::DeleteHelperPod { fenced, .. } => {
-                let storage = storage_permissions(&["get", "delete"])
-                    .into_iter()
-                    .filter(|_| !fenced.is_empty());
-                ["get", "delete"]
-                    .map(|verb| Permission::new(verb, "", "pods"))
-                    .into_iter()
-                    .chain(storage)
-                    .collect()
+                let mut needed = vec![
+                    Permission::new("get", "", "pods"),
+                    Permission::new("delete", "", "pods"),
+                ];
+                if !fenced.is_empty() {
+                    needed.extend(storage_permissions(&["get", "delete"]));
+                }
+                needed
             }
         }
     }
@@ -666,16 +662,15 @@ impl HelperPod {
             HelperVolumes::Replacements => Vec::new(),
             HelperVolumes::First => vec![Permission::new("create", "", "persistentvolumeclaims")],
         };
-        needed.extend(
-            [("get", "pods"), ("create", "pods"), ("create", "pods/exec")]
-                .map(|(verb, kind)| Permission::new(verb, "", kind)),
-        );
-        needed.push(Permission::new("get", "apps", "statefulsets"));
-        needed.extend(
-            self.input
-                .is_none()
-                .then(|| Permission::new("get", "", "pods/log")),
-        );
+        needed.extend([
+            Permission::new("get", "", "pods"),
+            Permission::new("create", "", "pods"),
+            Permission::new("create", "", "pods/exec"),
+            Permission::new("get", "apps", "statefulsets"),
+        ]);
+        if self.input.is_none() {
+            needed.push(Permission::new("get", "", "pods/log"));
+        }
         needed
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Plan  = Phase, Phase, ...        a value: shown, compared, stored and executed as it is
-//! Phase = Step, Step, ...          with what they rely on, and what follows if they fail or are undone
+//! Phase = Step, Step, ...          with their invariants, and the rules for a failure or an undo
 //! Step  = requires -> effect -> ensures, with an undo and a timeout
 //! Run   = Plan + Entries           the content of the journal: the progress of a plan
 //! ```
@@ -23,6 +23,8 @@ mod restart;
 mod run;
 mod sequence;
 mod step;
+
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -157,7 +159,7 @@ pub enum Goal {
     LeadShards { pod: PodName },
     /// Read the positions of the members of a cluster without a majority whose servers do not run.
     ReadPositions,
-    /// Start such a cluster again from the data of one member.
+    /// Start a cluster that has lost its quorum again, from the data of one member.
     Recover { from: PodName },
     /// Migrate a member to another node.
     Migrate {
@@ -194,7 +196,7 @@ pub enum Goal {
     Snapshot,
     /// Undo another run.
     Undo {
-        /// That run.
+        /// The run that is undone.
         of: RunId,
     },
 }
@@ -256,23 +258,10 @@ impl std::fmt::Display for Goal {
             Self::ScaleUp { from, to } => write!(f, "scale-up {from} -> {to}"),
             Self::Promote { from, to, failover } => {
                 let word = if *failover { "failover" } else { "promote" };
-                let from = from
-                    .as_ref()
-                    .map(|from| format!("{from} -> "))
-                    .unwrap_or_default();
-                write!(f, "{word} {from}{to}")
-            }
-            Self::Migrate {
-                pod,
-                from,
-                to: Some(to),
-                empty,
-            } if from == to => {
-                write!(
-                    f,
-                    "{} {pod} on {to}",
-                    if *empty { "rebuild" } else { "migrate" }
-                )
+                match from {
+                    Some(from) => write!(f, "{word} {from} -> {to}"),
+                    None => write!(f, "{word} {to}"),
+                }
             }
             Self::Migrate {
                 pod,
@@ -280,11 +269,12 @@ impl std::fmt::Display for Goal {
                 to: Some(to),
                 empty,
             } => {
-                write!(
-                    f,
-                    "{} {pod} {from} -> {to}",
-                    if *empty { "rebuild" } else { "migrate" }
-                )
+                let word = if *empty { "rebuild" } else { "migrate" };
+                if from == to {
+                    write!(f, "{word} {pod} on {to}")
+                } else {
+                    write!(f, "{word} {pod} {from} -> {to}")
+                }
             }
             Self::Migrate {
                 pod,
@@ -346,7 +336,7 @@ pub struct AbsentMember {
     pub node: Option<NodeName>,
     #[serde(default)]
     pub is_cordoned: bool,
-    /// Otherwise a failover manager makes it a replica when it returns.
+    /// Whether the member is fenced. If not, a failover manager makes it a replica when it returns.
     pub is_fenced: bool,
 }
 
@@ -375,7 +365,8 @@ pub struct Plan {
     pub probe_timeout: Option<Timeout>,
     /// The maximum lag of an up-to-date replica, in bytes (`--max-lag`).
     pub max_lag_bytes: u64,
-    /// The objections that `--allow` has overridden. While it runs, no others are.
+    /// The objections that `--allow` has overridden. No other objection is overridden during the
+    /// run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted: Vec<Accepted>,
     /// Whether its operation was never tested on a real cluster of the engine (`--unverified`).
@@ -390,14 +381,14 @@ pub struct Plan {
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<String>,
-    /// Those of the notes that matter only after the run.
+    /// The notes that matter only after the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cleanup_notes: Vec<String>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<String>,
-    /// The word of the last one confirms the plan. `--yes` with the corresponding flags replaces
-    /// it.
+    /// The risks that the user must accept, by typing the word of the last one or by passing
+    /// `--yes` with the corresponding flags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
     /// The longest time from the end of the first step of the downtime to the end of the point of
@@ -426,16 +417,17 @@ pub struct Plan {
 impl Plan {
     /// Finds the step with a stage of a migration.
     pub fn stage(&self, stage: Stage) -> Option<(usize, &Relocation)> {
-        self.steps().enumerate().find_map(|(index, step)| {
-            let Effect::Relocate {
+        for (index, step) in self.steps().enumerate() {
+            if let Effect::Relocate {
                 stage: found,
                 relocation,
             } = &step.effect
-            else {
-                return None;
-            };
-            (*found == stage).then_some((index, relocation.as_ref()))
-        })
+                && *found == stage
+            {
+                return Some((index, relocation.as_ref()));
+            }
+        }
+        None
     }
 
     /// All StatefulSets of the database, its own first.
@@ -535,29 +527,31 @@ impl Plan {
     /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they
     /// mention sessions, for example.
     pub fn is_equivalent(&self, other: &Self) -> bool {
-        let same = |one: &Self| {
-            let mut steps: Vec<Step> = one.steps().cloned().collect();
-            for check in steps
-                .iter_mut()
-                .flat_map(|step| step.requires.iter_mut().chain(&mut step.ensures))
-            {
+        let overridden = |plan: &Self| -> BTreeSet<_> {
+            plan.accepted
+                .iter()
+                .map(|accepted| (accepted.rule, accepted.about.clone()))
+                .collect()
+        };
+        self.goal == other.goal
+            && self.statefulsets().eq(other.statefulsets())
+            && self.engine == other.engine
+            && self.steps_without_positions() == other.steps_without_positions()
+            && self.confirmations == other.confirmations
+            && overridden(self) == overridden(other)
+    }
+
+    /// The steps without the replication positions in their checks, which advance with every write.
+    fn steps_without_positions(&self) -> Vec<Step> {
+        let mut steps: Vec<Step> = self.steps().cloned().collect();
+        for step in &mut steps {
+            for check in step.requires.iter_mut().chain(&mut step.ensures) {
                 if let Check::Engine(check) = check {
                     check.params.remove(EngineCheck::MINIMUM);
                 }
             }
-            (
-                one.goal.clone(),
-                one.statefulsets().cloned().collect::<Vec<_>>(),
-                one.engine.clone(),
-                steps,
-                one.confirmations.clone(),
-                one.accepted
-                    .iter()
-                    .map(|one| (one.rule, one.about.clone()))
-                    .collect::<std::collections::BTreeSet<_>>(),
-            )
-        };
-        same(self) == same(other)
+        }
+        steps
     }
 
     /// Marks the plan as approved.

@@ -13,12 +13,14 @@ use crate::model::{PodName, Rule};
 #[serde(default, rename_all = "camelCase")]
 pub struct Phase {
     pub steps: Vec<Step>,
-    /// The results of earlier phases on which the steps rely. They hold while one step follows the
-    /// other, so they are checked after a `resume`, a long wait or a suspend.
+    /// The results of earlier phases on which the steps rely, such as a fence. The executor assumes
+    /// them as long as steps run without delay, and checks them again after a `resume`, a long wait
+    /// or a suspend.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<Check>,
-    /// Checked only once a person has had the time to change the database: they wait for every
-    /// member, and one that fails must not prolong an outage.
+    /// Checks that run only once a person has had the time to change the database. They wait for a
+    /// response from every member, so running them before each step would let a failed member
+    /// prolong an outage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds_after_absence: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
@@ -32,7 +34,8 @@ pub struct Phase {
     #[serde(skip_serializing_if = "is_default")]
     pub on_interruption: OnInterruption,
     /// Whether the steps may only be sent by the process that made the plan, and not after a
-    /// suspend: nothing keeps what it has measured true.
+    /// suspend. The data loss that the plan has measured can grow until the failed primary is
+    /// fenced.
     #[serde(skip_serializing_if = "is_default")]
     pub must_be_watched: bool,
     #[serde(skip_serializing_if = "is_default")]
@@ -57,13 +60,13 @@ pub enum Outage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OnFailure {
-    /// It stays unfinished until a person resumes or undoes it.
+    /// The run stays unfinished until a person resumes or undoes it.
     #[default]
     Stop,
-    /// It is undone at once, unless it is past its point of no return.
+    /// The run is undone at once, unless it is past its point of no return.
     RollBack,
-    /// It is ended, if it has left nothing to revert: it must not block the repair. Such a run only
-    /// goes forward, so it cannot be undone once it has finished.
+    /// The run is ended if it has left nothing to revert, so that it does not block the repair.
+    /// Such a run only goes forward, so it cannot be undone once it has finished.
     Close,
     /// The new primary accepts writes, and these steps only bring another member back. The run
     /// ends, also on Ctrl-C, so that it does not block the `rebuild` of that member.
@@ -75,12 +78,12 @@ pub enum OnFailure {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OnInterruption {
-    /// It can be resumed.
+    /// The run can be resumed.
     #[default]
     Resume,
-    /// It is undone at once. If its process has died, it can also be resumed.
+    /// The run is undone at once. If its process has died, it can also be resumed.
     RollBack,
-    /// It is undone, and must not be resumed: the data loss that was confirmed may have grown.
+    /// The run is undone, and must not be resumed: the confirmed data loss may have grown.
     Expire,
 }
 
@@ -103,15 +106,16 @@ pub struct UndoRules {
     pub risks: Vec<(Rule, String)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Whether the phase is reversed first. That decides whether it is too late, and a batch starts
-    /// later steps together with it.
+    /// Whether the phase is reversed before all others, because its reversal shows whether it is
+    /// too late for an undo. Reverse order is not enough: a batch starts later steps together with
+    /// this phase.
     #[serde(skip_serializing_if = "is_default")]
     pub is_first: bool,
     /// A member whose commands are reversed last, because it may be down.
     #[serde(skip_serializing_if = "is_default")]
     pub defers: Option<PodName>,
-    /// If a step that cannot be undone also keeps all earlier ones in effect: the note that says
-    /// so.
+    /// Set if a step that cannot be undone also keeps all earlier steps in effect. The text
+    /// explains this to the user.
     #[serde(skip_serializing_if = "is_default")]
     pub barrier: Option<String>,
     /// The step with which an undo begins after the point of no return of an exchange
@@ -184,14 +188,17 @@ impl Plan {
     /// Each phase with the numbers of its steps.
     pub fn numbered_phases(&self) -> impl Iterator<Item = (Range<usize>, &Phase)> {
         self.phases.iter().scan(0, |next, phase| {
-            let first = std::mem::replace(next, *next + phase.steps.len());
+            let first = *next;
+            *next += phase.steps.len();
             Some((first..*next, phase))
         })
     }
 
     pub fn phase_of(&self, index: usize) -> Option<&Phase> {
-        self.numbered_phases()
-            .find_map(|(steps, phase)| steps.contains(&index).then_some(phase))
+        let (_, phase) = self
+            .numbered_phases()
+            .find(|(steps, _)| steps.contains(&index))?;
+        Some(phase)
     }
 
     /// The steps from the first to the last phase of a kind; `None` if there is none.
@@ -225,21 +232,18 @@ impl Plan {
     /// such as a fence.
     pub fn invariants(&self, index: usize) -> Vec<Check> {
         let is_reversible = self.point_of_no_return().is_none_or(|step| index <= step);
-        let downtime = self
-            .downtime()
-            .filter(|steps| is_reversible && steps.contains(&index));
-        let earlier = self
-            .steps()
-            .take(index)
-            .skip(downtime.map_or(index, |steps| *steps.start()));
-        let of_phase = self
-            .phase_of(index)
-            .into_iter()
-            .flat_map(|phase| &phase.holds);
-        earlier
-            .flat_map(|step| &step.ensures)
-            .chain(of_phase)
-            .cloned()
-            .collect()
+        let mut checks = Vec::new();
+        if is_reversible
+            && let Some(downtime) = self.downtime()
+            && downtime.contains(&index)
+        {
+            for earlier in self.steps().take(index).skip(*downtime.start()) {
+                checks.extend_from_slice(&earlier.ensures);
+            }
+        }
+        if let Some(phase) = self.phase_of(index) {
+            checks.extend_from_slice(&phase.holds);
+        }
+        checks
     }
 }

@@ -157,7 +157,10 @@ impl Relocation {
 
     /// The node on which the member must start; `None` if its new volumes may be usable on others.
     pub fn required_node(&self) -> Option<NodeName> {
-        (!self.gated).then(|| NodeName(self.target.node.name.clone()))
+        if self.gated {
+            return None;
+        }
+        Some(NodeName(self.target.node.name.clone()))
     }
 
     /// The name of the pod that reads the old volumes.
@@ -174,7 +177,7 @@ impl Relocation {
         let names: Vec<&str> = self
             .claims
             .iter()
-            .map(|one| one.claim.name.as_str())
+            .map(|relocated| relocated.claim.name.as_str())
             .collect();
         names.join(", ")
     }
@@ -211,7 +214,7 @@ pub enum Stage {
     Reserve,
     /// Binds the PVCs to the new volumes, and lets the member be scheduled on the target node.
     Swap,
-    /// Binds the PVCs to the old volumes, unless they are.
+    /// Binds the PVCs to the old volumes, unless they are bound to them already.
     SwapBack,
     /// Waits until the member is ready on its new volumes. Until then, all PVs keep the reclaim
     /// policy `Retain`.
@@ -227,11 +230,10 @@ impl Stage {
         let target = &relocation.target.node.name;
         let names = relocation.claim_names();
         let several = relocation.claims.len() > 1;
-        let pluralize = |one, more| if several { more } else { one };
-        let (volume, old) = (
-            pluralize("volume", "volumes"),
-            pluralize("its old volume", "their old volumes"),
-        );
+        let pluralize = |singular, plural| if several { plural } else { singular };
+        let volume = pluralize("volume", "volumes");
+        let old = pluralize("its old volume", "their old volumes");
+
         match self {
             Self::Protect => format!("set reclaim policy Retain on the {volume} of {names}"),
             Self::Unprotect => format!("restore the reclaim policy of the {volume} of {names}"),

@@ -43,18 +43,14 @@ impl VolumeChange {
 
 impl fmt::Display for VolumeChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let class = self
-            .class
-            .iter()
-            .map(|class| format!("StorageClass {class}"));
-        f.write_str(&list(
-            &self
-                .bytes
-                .map(quantity)
-                .into_iter()
-                .chain(class)
-                .collect::<Vec<_>>(),
-        ))
+        let mut parts = Vec::new();
+        if let Some(bytes) = self.bytes {
+            parts.push(quantity(bytes));
+        }
+        if let Some(class) = &self.class {
+            parts.push(format!("StorageClass {class}"));
+        }
+        f.write_str(&list(&parts))
     }
 }
 
@@ -167,14 +163,8 @@ impl fmt::Display for Resources {
             Some(limit) => format!("{name} {request} (limit {limit})"),
             None => format!("{name} {request}"),
         };
-        f.write_str(
-            &self
-                .requests
-                .iter()
-                .map(describe)
-                .collect::<Vec<_>>()
-                .join(", "),
-        )
+        let parts: Vec<_> = self.requests.iter().map(describe).collect();
+        f.write_str(&parts.join(", "))
     }
 }
 
@@ -266,8 +256,8 @@ impl ResizeEffect {
                 (&["patch"], "", "pods"),
             ],
         };
-        let rules = rules.iter();
         rules
+            .iter()
             .flat_map(|(verbs, group, resource)| {
                 verbs
                     .iter()

@@ -14,16 +14,16 @@ use crate::model::{PodName, WorkloadName};
 pub struct RollingRestart {
     /// The command.
     pub kind: RestartKind,
-    /// The pods. One is done when its uid no longer exists.
+    /// The pods to replace. A pod is done when its uid no longer exists.
     pub pods: Vec<ObjectRef>,
-    /// The revision of the template of each StatefulSet. Another one means that somebody has
-    /// changed it.
+    /// The revision of the template of each StatefulSet, to detect that another user or controller
+    /// changes the template meanwhile.
     pub revisions: BTreeMap<WorkloadName, String>,
     /// The return to an earlier template (`--to-revision`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revert: Option<Revert>,
     /// Whether the new template has other commands or volume mounts. A declaration that pods keep
-    /// their roles is about the old one.
+    /// their roles applies only to the old template.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_startup: bool,
     /// The member that was promoted last, according to the journals. It matters only while that

@@ -47,7 +47,7 @@ pub enum JournalEvent {
     Finished,
     /// Another run has undone this one.
     Undone {
-        /// That run.
+        /// The run of the undo.
         by: RunId,
     },
     /// The run was abandoned: its remaining steps will not be done.
@@ -100,7 +100,7 @@ pub enum RunStatus {
     Finished,
     /// Another run has undone it.
     Undone {
-        /// That run.
+        /// The run of the undo.
         by: RunId,
     },
     /// It was abandoned.
@@ -134,6 +134,7 @@ impl Run {
             Some(format) => return Err(Unreadable::Format(format)),
             None => return Err(Unreadable::Broken("format is missing".to_owned())),
         }
+
         let plan: Plan = serde_json::from_value(value).map_err(broken)?;
         let entries: Vec<JournalEntry> = entries
             .lines()
@@ -156,18 +157,10 @@ impl Run {
     pub fn progress(&self, step: usize) -> Progress {
         let mut progress = Progress::Waiting;
         for entry in &self.entries {
-            match &entry.event {
-                JournalEvent::Began { step: one } if *one == step => progress = Progress::Began,
-                JournalEvent::Done { step: one } if *one == step => progress = Progress::Done,
-                JournalEvent::Opened
-                | JournalEvent::Resumed
-                | JournalEvent::Began { .. }
-                | JournalEvent::Done { .. }
-                | JournalEvent::Failed { .. }
-                | JournalEvent::Interrupted { .. }
-                | JournalEvent::Finished
-                | JournalEvent::Abandoned
-                | JournalEvent::Undone { .. } => {}
+            if entry.event == (JournalEvent::Began { step }) {
+                progress = Progress::Began;
+            } else if entry.event == (JournalEvent::Done { step }) {
+                progress = Progress::Done;
             }
         }
         progress
@@ -269,16 +262,19 @@ impl Run {
         for (index, step) in self.plan.steps().enumerate() {
             let Undo::Reverse(reversal) = &step.undo else {
                 let is_fence = matches!(step.effect, Effect::Fence { fenced: true, .. });
-                effects.extend(
-                    (is_fence && self.progress(index) != Progress::Waiting).then_some(&step.effect),
-                );
+                if is_fence && self.progress(index) != Progress::Waiting {
+                    effects.push(&step.effect);
+                }
                 continue;
             };
+
             let reverted = effects
                 .iter()
                 .position(|effect| **effect == reversal.effect);
             match (self.progress(index), reverted) {
-                (Progress::Done, Some(reverted)) => _ = effects.remove(reverted),
+                (Progress::Done, Some(reverted)) => {
+                    effects.remove(reverted);
+                }
                 (Progress::Waiting, _) | (_, Some(_)) => {}
                 (_, None) => effects.push(&step.effect),
             }
@@ -307,15 +303,32 @@ impl Run {
             .any(|(risk, _)| *risk == rule)
     }
 
-    /// Whether it only goes forward ([`OnFailure::Close`]), and has finished or left nothing to
-    /// revert. A new pod ends the drain of its member.
+    /// Whether the run only goes forward ([`OnFailure::Close`]), and has finished or left nothing
+    /// to revert.
     pub fn has_nothing_to_revert(&self) -> bool {
+        let only_goes_forward = self
+            .plan
+            .phases
+            .iter()
+            .any(|phase| phase.on_failure == OnFailure::Close);
+        if !only_goes_forward {
+            return false;
+        }
+        if self.status() == RunStatus::Finished {
+            return true;
+        }
+
+        // The steps that have drained a member need no undo once its pod is deleted: the new pod is
+        // not drained.
         let steps = || self.plan.steps().enumerate();
         let deleted = steps().find_map(|(index, step)| {
-            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else {
-                return None;
-            };
-            (self.progress(index) == Progress::Done).then_some(pod.name.as_str())
+            if let Effect::Evict { pod } | Effect::DeletePod { pod, .. } = &step.effect
+                && self.progress(index) == Progress::Done
+            {
+                Some(pod.name.as_str())
+            } else {
+                None
+            }
         });
         let leaves_nothing = |step: &Step| {
             matches!(step.undo, Undo::NotNeeded { .. })
@@ -323,30 +336,22 @@ impl Run {
                 || deleted.is_some_and(|pod| step.effect.members() == [pod])
         };
         let mut started = steps().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
-        self.plan
-            .phases
-            .iter()
-            .any(|phase| phase.on_failure == OnFailure::Close)
-            && (self.status() == RunStatus::Finished
-                || started.all(|(_, step)| leaves_nothing(step)))
+        started.all(|(_, step)| leaves_nothing(step))
     }
 
-    /// What follows if it stops now.
+    /// The rule that applies if the run stops now.
     pub fn on_interruption(&self) -> OnInterruption {
         let ruled = self
             .plan
             .numbered_phases()
             .filter(|(_, phase)| phase.on_interruption != OnInterruption::Resume);
-        match ruled.last() {
-            Some((steps, phase))
-                if steps
-                    .clone()
-                    .next_back()
-                    .is_some_and(|last| self.progress(last) == Progress::Waiting) =>
-            {
-                phase.on_interruption
-            }
-            Some(_) | None => OnInterruption::Resume,
+        if let Some((mut steps, phase)) = ruled.last()
+            && let Some(last_step) = steps.next_back()
+            && self.progress(last_step) == Progress::Waiting
+        {
+            phase.on_interruption
+        } else {
+            OnInterruption::Resume
         }
     }
 
@@ -378,9 +383,10 @@ impl Run {
             step: *downtime.start(),
         };
         let mut since = self.entries.iter().skip_while(|entry| entry.event != first);
-        since
-            .next()
-            .is_some_and(|began| now.duration_since(began.at) < ROLES_KNOWN_FOR)
+        let Some(began) = since.next() else {
+            return false;
+        };
+        now.duration_since(began.at) < ROLES_KNOWN_FOR
             && since.all(|entry| entry.event != JournalEvent::Resumed)
     }
 
@@ -396,10 +402,14 @@ impl Run {
             .is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
 
-    /// Applies the result of another run, if that is its undo. Only the journal of the undo records
-    /// the result: no crash can come between two writes.
+    /// Applies the result of `undo`, if it reverts this run. Only the journal of the undo records
+    /// the result, because a crash between writes to two journals would make them disagree.
     pub fn apply_undo(&mut self, undo: &Self) {
         let is_own_undo = matches!(&undo.plan.goal, Goal::Undo { of } if *of == self.plan.id);
+        if !is_own_undo {
+            return;
+        }
+
         // An undo that could not cancel the point of no return has reverted nothing.
         let was_too_late = undo.steps_done() == 0 && self.has_started_point_of_no_return();
         let event = match undo.status() {
@@ -412,15 +422,12 @@ impl Run {
             | RunStatus::Stopped { .. }
             | RunStatus::Undone { .. } => return,
         };
-        self.entries.extend(
-            undo.entries
-                .last()
-                .filter(|_| is_own_undo)
-                .map(|end| JournalEntry {
-                    event,
-                    ..end.clone()
-                }),
-        );
+        if let Some(end) = undo.entries.last() {
+            self.entries.push(JournalEntry {
+                event,
+                ..end.clone()
+            });
+        }
     }
 
     /// Counts the steps that are done.

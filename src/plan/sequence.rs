@@ -25,7 +25,7 @@ pub enum Sequence {
 #[serde(rename_all = "camelCase")]
 pub struct Drain {
     pub node: NodeName,
-    /// Otherwise only the namespace of the run.
+    /// Whether all namespaces are drained, or only the namespace of the run.
     pub all_namespaces: bool,
     /// Whether the data leaves the node too.
     pub for_good: bool,
@@ -56,14 +56,18 @@ impl Sequence {
         }
     }
 
-    /// What it names beyond the database of its run. The cluster cannot confirm that, so the
-    /// journal must be trusted.
+    /// Describes the part of the sequence that lies outside the database of its run. Such a part
+    /// cannot be checked against the cluster, so the journal must be trusted.
     pub fn foreign_part(&self) -> Option<&'static str> {
         let copy = match self {
             Self::Drain(_) => return Some("other members of a node"),
             Self::Rolling(rolling) => &rolling.storage.as_ref()?.copy,
             Self::Migration { options, .. } => &options.copy,
         };
-        copy.image.as_ref().map(|_| "an image for the copy pods")
+        if copy.image.is_some() {
+            Some("an image for the copy pods")
+        } else {
+            None
+        }
     }
 }

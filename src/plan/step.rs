@@ -29,14 +29,12 @@ pub struct Step {
 impl Step {
     /// Creates a step without checks, whose effect can be sent again.
     pub fn idempotent(effect: Effect, undo: Undo, timeout: Timeout) -> Self {
-        let requires = Vec::new();
-        let ensures = Vec::new();
         Self {
             when: When::Always,
-            requires,
+            requires: Vec::new(),
             effect,
             applied_when: AppliedWhen::Idempotent,
-            ensures,
+            ensures: Vec::new(),
             undo,
             timeout,
         }

@@ -70,7 +70,7 @@ pub(in crate::execute) async fn create(
         let has_operation =
             pod.annotation(OPERATION_ANNOTATION) == Some(&helper.operation.to_string());
         let is_own = has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str());
-        if let Some(state) = state(&pod).filter(|_| is_own) {
+        if is_own && let Some(state) = state(&pod) {
             return Ok(state);
         }
         if is_own && helper.input.is_none() && !pod.is_terminating() {
@@ -78,6 +78,7 @@ pub(in crate::execute) async fn create(
                 last_message(&pod).unwrap_or_default().to_owned(),
             ));
         }
+
         cluster
             .namespaced::<Pod>(&workload.namespace)
             .delete(pod.name(), pod.uid())
@@ -86,6 +87,7 @@ pub(in crate::execute) async fn create(
             "the old helper pod is terminating".to_owned(),
         ));
     }
+
     let fence = Fence {
         cluster,
         namespace: &workload.namespace,
@@ -94,6 +96,7 @@ pub(in crate::execute) async fn create(
     if let StageProgress::Waiting(why) = fence.lend(run).await? {
         return Ok(HelperState::Starting(why));
     }
+
     let set = statefulset::read(cluster, workload).await?;
     for claim in first_claims(set.json(), helper) {
         match cluster
@@ -106,6 +109,7 @@ pub(in crate::execute) async fn create(
             Err(error) => return Err(error),
         }
     }
+
     let pod = manifest(set.json(), helper, argv, run).map_err(ClusterError::Malformed)?;
     cluster
         .namespaced::<Pod>(&workload.namespace)
@@ -125,10 +129,13 @@ pub(in crate::execute) async fn report(
     workload: &WorkloadRef,
     name: &str,
 ) -> Result<Option<String>, ClusterError> {
-    let pod = find(cluster, workload, name)
-        .await?
-        .filter(|pod| pod.phase() == "Succeeded" && !pod.is_terminating());
-    Ok(pod.and_then(|pod| last_message(&pod).map(str::to_owned)))
+    let Some(pod) = find(cluster, workload, name).await? else {
+        return Ok(None);
+    };
+    if pod.phase() != "Succeeded" || pod.is_terminating() {
+        return Ok(None);
+    }
+    Ok(last_message(&pod).map(str::to_owned))
 }
 
 /// The reason in the last output of a helper pod that has failed.
@@ -154,8 +161,8 @@ pub(in crate::execute) async fn delete(
     fenced: &[BoundVolume],
 ) -> Result<StageProgress, ClusterError> {
     if let Some(pod) = find(cluster, workload, name).await? {
-        // It has only volumes that no member uses, so it does not have to wait for a kubelet that
-        // is down.
+        // No member uses the volumes of a helper pod, so its deletion need not wait for a kubelet
+        // that is down.
         let options = if pod.is_terminating() && super::nodes::is_down(cluster, pod.node()).await? {
             json!({"gracePeriodSeconds": 0})
         } else {
@@ -171,6 +178,7 @@ pub(in crate::execute) async fn delete(
             )));
         }
     }
+
     Fence {
         cluster,
         namespace: &workload.namespace,
@@ -183,6 +191,10 @@ pub(in crate::execute) async fn delete(
 
 /// The PVCs of a member that is added, as the StatefulSet controller would create them.
 fn first_claims(set: &Value, helper: &HelperPod) -> Vec<Value> {
+    if helper.volumes != HelperVolumes::First {
+        return Vec::new();
+    }
+
     let claim = |template: &Value| {
         let mut metadata = Value::Object(pick(&template["metadata"], &["labels", "annotations"]));
         metadata["name"] = json!(format!(
@@ -204,9 +216,9 @@ fn first_claims(set: &Value, helper: &HelperPod) -> Vec<Value> {
             "spec": template["spec"],
         }))
     };
-    let templates = elements(&set["spec"]["volumeClaimTemplates"])
-        .filter(|_| helper.volumes == HelperVolumes::First);
-    templates.filter_map(claim).collect()
+    elements(&set["spec"]["volumeClaimTemplates"])
+        .filter_map(claim)
+        .collect()
 }
 
 /// Reads a helper pod; `None` if there is none.
@@ -264,8 +276,8 @@ fn split_assignments(argv: &[String]) -> (Vec<(&str, &str)>, &[String]) {
     (variables, command)
 }
 
-/// The variables of the server with these changes. Its paths may depend on the name of its pod, so
-/// that is the name of the member.
+/// The variables of the server with these changes. The server's paths may depend on its pod name,
+/// so variables with the pod name get the name of the member.
 fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> Value {
     let as_member = |variable: &Value| match variable.pointer("/valueFrom/fieldRef/fieldPath") {
         Some(path) if path == "metadata.name" => {
@@ -294,6 +306,7 @@ fn manifest(
 ) -> Result<Value, String> {
     let template = &set["spec"]["template"]["spec"];
     let server = pod_template::container(template, helper.container.as_str())?;
+
     let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
         let name = template["metadata"]["name"].as_str()?;
         let claim = format!("{name}-{}", helper.member);
@@ -310,6 +323,7 @@ fn manifest(
     let mut volumes: Vec<Value> = claimed.collect();
     let others = elements(&template["volumes"]).filter(|volume| !has(&volumes, volume));
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
+
     let mounts = elements(&server["volumeMounts"]).filter(|mount| has(&volumes, mount));
     let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
     let (variables, command) = split_assignments(argv);
@@ -322,19 +336,12 @@ fn manifest(
     container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
     container["securityContext"] = security_context(server);
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-    let mut spec = Value::Object(pick(
-        template,
-        &[
-            COMMON_FIELDS,
-            POD_FIELDS,
-            if helper.node.is_none() {
-                SCHEDULING_FIELDS
-            } else {
-                &[]
-            },
-        ]
-        .concat(),
-    ));
+
+    let mut fields = [COMMON_FIELDS, POD_FIELDS].concat();
+    if helper.node.is_none() {
+        fields.extend(SCHEDULING_FIELDS);
+    }
+    let mut spec = Value::Object(pick(template, &fields));
     spec["securityContext"] = security_context(template);
     spec["containers"] = json!([container]);
     spec["volumes"] = json!(volumes);
@@ -344,6 +351,7 @@ fn manifest(
     }
     spec["restartPolicy"] = json!("Never");
     spec["automountServiceAccountToken"] = json!(false);
+
     Ok(json!({
         "apiVersion": "v1",
         "kind": "Pod",

@@ -71,14 +71,10 @@ fn selects(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) 
         match_labels,
         match_expressions,
     } = selector.cloned().unwrap_or_default();
-    let requirement = |LabelSelectorRequirement {
-                           key,
-                           operator,
-                           values,
-                       }| Requirement {
-        key,
-        operator,
-        values: values.unwrap_or_default(),
+    let requirement = |expression: LabelSelectorRequirement| Requirement {
+        key: expression.key,
+        operator: expression.operator,
+        values: expression.values.unwrap_or_default(),
     };
     let expressions = match_expressions
         .into_iter()

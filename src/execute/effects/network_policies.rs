@@ -45,7 +45,7 @@ pub(super) async fn hint_for_copy_pods(cluster: &Cluster, namespace: &Namespace)
     let names = policies
         .iter()
         .filter(|policy| policy.pods.matches(&Labels::new()))
-        .map(|one| &one.meta.name)
+        .map(|policy| &policy.meta.name)
         .join(", ");
     if names.is_empty() {
         return names;

@@ -9,6 +9,7 @@ use crate::model::{Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodNa
 use crate::plan::ObjectRef;
 
 /// The value that the Kubernetes documentation uses for the out-of-service taint.
+/// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
 const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
 
 /// Cordons or uncordons a node.
@@ -44,7 +45,8 @@ pub(in crate::execute) async fn cordon(
 pub(in crate::execute) async fn set_taint(
     cluster: &Cluster,
     node: &ObjectRef,
-    (key, value): (&str, &str),
+    key: &str,
+    value: &str,
     add: bool,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
@@ -54,6 +56,7 @@ pub(in crate::execute) async fn set_taint(
         Err(ClusterError::NotFound(_)) if !add => return Ok(()),
         found => found?,
     };
+
     // With another value, the taint belongs to another StatefulSet.
     let is_own = |taint: &Taint| taint.key == key && taint.value.as_deref() == Some(value);
     if found.taints().iter().any(is_own) == add {
@@ -65,8 +68,11 @@ pub(in crate::execute) async fn set_taint(
             node.name
         )));
     }
+
     let mut taints = taints_without(&found, is_own);
-    taints.extend(add.then(|| json!({"key": key, "value": value, "effect": "NoSchedule"})));
+    if add {
+        taints.push(json!({"key": key, "value": value, "effect": "NoSchedule"}));
+    }
     nodes
         .patch_unchanged(&found, json!({"spec": {"taints": taints}}))
         .await
@@ -82,7 +88,8 @@ pub(in crate::execute) async fn set_out_of_service(
     cluster: &Cluster,
     node: &ObjectRef,
     add: bool,
-    (namespace, member): (&Namespace, &PodName),
+    namespace: &Namespace,
+    member: &PodName,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
@@ -106,17 +113,22 @@ pub(in crate::execute) async fn set_out_of_service(
     if !add && !has_taint {
         return Ok(());
     }
+
     let mut taints = taints_without(&found, is_out_of_service);
-    taints.extend(add.then(|| {
-        json!({
+    if add {
+        taints.push(json!({
             "key": OUT_OF_SERVICE_TAINT,
             "value": OUT_OF_SERVICE_VALUE,
             "effect": "NoExecute",
-        })
-    }));
+        }));
+    }
+
     let [namespace_label, pod_label] = OUT_OF_SERVICE_LABELS;
-    let labels =
-        json!({namespace_label: add.then_some(namespace), pod_label: add.then_some(member)});
+    let labels = if add {
+        json!({namespace_label: namespace, pod_label: member})
+    } else {
+        json!({namespace_label: null, pod_label: null})
+    };
     nodes
         .patch_unchanged(
             &found,
@@ -138,11 +150,13 @@ fn taints_without(node: &Stored<Node>, is_removed: impl Fn(&Taint) -> bool) -> V
         .collect()
 }
 
-/// Whether a pod has a node that is not ready, or deleted. False if the user may not read that.
+/// Whether the node of a pod is not ready, or deleted. False if the user may not list nodes.
 pub(super) async fn is_down(cluster: &Cluster, node: Option<&str>) -> Result<bool, ClusterError> {
     let Some(node) = node else { return Ok(false) };
     match cluster.cluster_scoped::<Node>().list().await {
-        Ok(all) => Ok(!all.iter().any(|one| one.name() == node && one.is_ready())),
+        Ok(all) => Ok(!all
+            .iter()
+            .any(|found| found.name() == node && found.is_ready())),
         Err(ClusterError::Forbidden { .. }) => Ok(false),
         Err(error) => Err(error),
     }

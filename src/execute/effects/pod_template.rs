@@ -39,6 +39,7 @@ const SECURITY_FIELDS: &[&str] = &[
 ];
 
 /// The capabilities that `baseline` allows.
+/// <https://kubernetes.io/docs/concepts/security/pod-security-standards/#baseline>
 const CAPABILITIES: &[&str] = &[
     "AUDIT_WRITE",
     "CHOWN",
@@ -73,9 +74,8 @@ pub(super) fn security_context(owner: &Value) -> Value {
     if let Some(level) = context.pointer("/seLinuxOptions/level") {
         copy["seLinuxOptions"] = json!({"level": level});
     }
-    if let Some(profile) = context
-        .get("seccompProfile")
-        .filter(|profile| profile["type"] != "Unconfined")
+    if let Some(profile) = context.get("seccompProfile")
+        && profile["type"] != "Unconfined"
     {
         copy["seccompProfile"] = profile.clone();
     }
@@ -106,7 +106,11 @@ pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
     if volume["csi"]["driver"] == SECRETS_DRIVER {
         copy.extend(pick(volume, &["csi"]));
     }
-    (!copy.is_empty()).then(|| pick(volume, &["name"]).into_iter().chain(copy).collect())
+
+    if copy.is_empty() {
+        return None;
+    }
+    Some(pick(volume, &["name"]).into_iter().chain(copy).collect())
 }
 
 /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of the init containers of a
@@ -124,16 +128,19 @@ pub(crate) async fn launch_settings(
     else {
         return Ok(Vec::new());
     };
+
     let servers = spec
         .containers
         .iter()
         .filter(|container| container.name == server);
-    // With this policy it is a sidecar.
+    // An init container with `restartPolicy: Always` is a sidecar.
+    // <https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/>
     let init = spec
         .init_containers
         .iter()
         .flatten()
-        .filter(|one| one.restart_policy.as_deref() != Some("Always"));
+        .filter(|container| container.restart_policy.as_deref() != Some("Always"));
+
     let assignment =
         |variable: &EnvVar| Some(format!("{}={}", variable.name, variable.value.as_ref()?));
     let mut settings = Vec::new();

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! 1  fence the old PV                 it is kept without its PVC
-//! 2  reserve the new PV for the name  a PVC that the StatefulSet controller creates first gets it too, and never an empty volume
+//! 2  reserve the new PV for the name  a PVC that the StatefulSet controller creates first
+//!                                     gets it too, and never an empty volume
 //! 3  replace the PVC
 //! 4  lift the fence of the new PV
 //! ```

@@ -61,16 +61,16 @@ pub(crate) async fn competing_controllers(
     labels: &BTreeMap<String, String>,
 ) -> Result<Vec<String>, ClusterError> {
     Ok([
-        competing::<StatefulSet>(cluster, set, labels, |one| {
-            Some(&one.spec.as_ref()?.selector)
+        competing::<StatefulSet>(cluster, set, labels, |other| {
+            Some(&other.spec.as_ref()?.selector)
         })
         .await?,
-        competing::<DaemonSet>(cluster, set, labels, |one| {
-            Some(&one.spec.as_ref()?.selector)
+        competing::<DaemonSet>(cluster, set, labels, |other| {
+            Some(&other.spec.as_ref()?.selector)
         })
         .await?,
-        competing::<ReplicaSet>(cluster, set, labels, |one| {
-            Some(&one.spec.as_ref()?.selector)
+        competing::<ReplicaSet>(cluster, set, labels, |other| {
+            Some(&other.spec.as_ref()?.selector)
         })
         .await?,
     ]
@@ -97,7 +97,8 @@ async fn competing<
 /// Does the next part of a stage. A dry run validates the deletion and the creation.
 pub(super) async fn advance(
     cluster: &Cluster,
-    (set, run): (&WorkloadRef, &RunId),
+    set: &WorkloadRef,
+    run: &RunId,
     stage: RecreateStage,
     planned: &Recreation,
     mode: RequestMode,
@@ -109,10 +110,11 @@ pub(super) async fn advance(
         planned,
     };
     match (stage, mode) {
-        (RecreateStage::Replace, RequestMode::DryRun) => recreator
-            .validate(&statefulset::read(cluster, set).await?)
-            .await
-            .map(|()| StageProgress::Done),
+        (RecreateStage::Replace, RequestMode::DryRun) => {
+            let old = statefulset::read(cluster, set).await?;
+            recreator.validate(&old).await?;
+            Ok(StageProgress::Done)
+        }
         (_, RequestMode::DryRun) => Ok(StageProgress::Done),
         (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
         (RecreateStage::Replace, _) => recreator.replace().await,
@@ -157,8 +159,9 @@ impl Recreator<'_> {
         Ok(pods.iter().map(|pod| pod.name().to_owned()).collect())
     }
 
-    /// The deletion orphans the PVCs too, but a controller with an outdated cache could make the
-    /// deleted StatefulSet their owner again.
+    /// Ends the StatefulSet's ownership of its PVCs. The deletion orphans the PVCs too, but a
+    /// controller with an outdated cache could make the deleted StatefulSet their owner again.
+    /// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#persistentvolumeclaim-retention>
     async fn retain_claims(&self) -> Result<StageProgress, ClusterError> {
         let found = statefulset::read(self.cluster, self.set).await?;
         if found.deletes_pvcs() {
@@ -170,6 +173,7 @@ impl Recreator<'_> {
                 )
                 .await?;
         }
+
         let claims = self
             .cluster
             .namespaced::<PersistentVolumeClaim>(&self.set.namespace)
@@ -183,21 +187,25 @@ impl Recreator<'_> {
         let mounted = owned
             .map(Stored::name)
             .find(|name| pods.iter().any(|pod| name.ends_with(pod)));
-        Ok(mounted.map_or(StageProgress::Done, |name| {
-            StageProgress::Waiting(format!("the StatefulSet still owns pvc/{name}"))
-        }))
+        match mounted {
+            Some(name) => Ok(StageProgress::Waiting(format!(
+                "the StatefulSet still owns pvc/{name}"
+            ))),
+            None => Ok(StageProgress::Done),
+        }
     }
 
     async fn replace(&self) -> Result<StageProgress, ClusterError> {
         let mut found = self.sets().find(self.set.name.as_str()).await?;
-        if let Some(old) = found
-            .as_ref()
-            .filter(|found| self.is_old(found) && !found.is_terminating())
+        if let Some(old) = &found
+            && self.is_old(old)
+            && !old.is_terminating()
         {
             self.require_unchanged(old).await?;
             self.validate(old).await?;
             self.orphan(old, RequestMode::Apply).await?;
         }
+
         // An autoscaler may still change the terminating object, so its last state counts.
         let started = Stopwatch::start();
         let mut last = None;
@@ -214,6 +222,7 @@ impl Recreator<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
             found = self.sets().find(self.set.name.as_str()).await?;
         }
+
         let old = match last {
             Some(old) => old.json().clone(),
             None => self.stored_manifest().await?,
@@ -226,8 +235,8 @@ impl Recreator<'_> {
             Err(error) if error.is_quota_exceeded() => {
                 return Ok(StageProgress::Waiting(error.to_string()));
             }
-            // A controller with the old template is better than none. The end of the resize reports
-            // that.
+            // A StatefulSet with the old template is better than none. The resize reports the old
+            // template at its end.
             Err(error) if !error.is_outcome_unknown() => {
                 self.create(&old, RequestMode::Apply).await?
             }
@@ -245,8 +254,9 @@ impl Recreator<'_> {
             manifest["spec"][POLICY]["whenDeleted"] = Value::Null;
             manifest
         };
-        let is_unchanged = comparable(without_pod_template(old, &self.revision().await?))
-            == comparable(self.planned.manifest.clone())
+
+        let current = without_pod_template(old, &self.revision().await?);
+        let is_unchanged = comparable(current) == comparable(self.planned.manifest.clone())
             && old.update_revision() == self.planned.revision.name
             && !old.deletes_pvcs()
             && old.finalizers().is_empty()
@@ -307,6 +317,7 @@ impl Recreator<'_> {
                 json!(like["spec"]["updateStrategy"].to_string());
             new["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
         }
+
         match self.sets().with_mode(mode).create(&new).await {
             Ok(_) | Err(ClusterError::Conflict(_)) => Ok(()),
             Err(error) => Err(error),
@@ -336,7 +347,7 @@ impl Recreator<'_> {
 
     async fn restore(&self) -> Result<StageProgress, ClusterError> {
         let found = self.sets().get(self.set.name.as_str()).await?;
-        // It is restored already, or another user or controller has created it.
+        // The StatefulSet is restored already, or another user or controller has created it.
         if found.annotation(RECREATED_BY) != Some(&self.run.0) {
             let now = i64::from(found.replicas());
             let before = self.planned.manifest["spec"]["replicas"]
@@ -354,12 +365,14 @@ impl Recreator<'_> {
             }
             return Ok(StageProgress::Done);
         }
+
         require_observed(&found)?;
         let old = &self.planned.manifest;
         let mut patch = json!({});
         if old["spec"][POLICY]["whenDeleted"] == "Delete" {
             patch["spec"][POLICY] = json!({"whenDeleted": "Delete"});
         }
+
         let is_held = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
         // With another revision the hold stays, and `rollout` ends it.
         let stays_held = is_held && found.update_revision() != self.planned.revision.name;
@@ -370,16 +383,18 @@ impl Recreator<'_> {
             patch["metadata"]["annotations"][STRATEGY_ANNOTATION] = Value::Null;
         }
         let found = self.sets().patch_unchanged(&found, patch).await?;
-        // Last: this program would manage any field that it changed afterwards, and server-side
-        // apply would conflict with it.
+
+        // The field managers are restored last: this program would manage any field that it changed
+        // afterwards, and server-side apply would report a conflict.
+        // <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
         let metadata = json!({
             "annotations": {RECREATED_BY: null},
             "managedFields": managers(old, found.json(), stays_held),
         });
         self.sets()
             .patch_unchanged(&found, json!({"metadata": metadata}))
-            .await
-            .map(|_| StageProgress::Done)
+            .await?;
+        Ok(StageProgress::Done)
     }
 }
 
@@ -393,9 +408,12 @@ fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
     let mut entries: Vec<Value> = elements(&old["metadata"]["managedFields"])
         .cloned()
         .collect();
-    for entry in entries.iter_mut().filter(|_| stays_held) {
-        remove(entry, "/fieldsV1/f:spec", "f:updateStrategy");
+    if stays_held {
+        for entry in &mut entries {
+            remove(entry, "/fieldsV1/f:spec", "f:updateStrategy");
+        }
     }
+
     for entry in
         elements(&new["metadata"]["managedFields"]).filter(|entry| entry["manager"] != MANAGER)
     {
@@ -424,6 +442,7 @@ fn without_pod_template(set: &Stored<StatefulSet>, revision: &Stored<ControllerR
     );
     let mut manifest = json!({"metadata": metadata, "spec": set["spec"]});
     remove(&mut manifest, "/spec", "template");
+
     for (key, value) in manifest["metadata"]["annotations"]
         .as_object_mut()
         .into_iter()
@@ -478,6 +497,7 @@ fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
             set_class(template, class);
         }
     }
+
     if let Some(applied) = embedded_manifest(set["metadata"]["annotations"][LAST_APPLIED].as_str())
     {
         set["metadata"]["annotations"][LAST_APPLIED] =

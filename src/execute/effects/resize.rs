@@ -33,12 +33,8 @@ pub(in crate::execute) async fn advance(
                 .namespaced::<PersistentVolumeClaim>(&set.namespace)
                 .with_mode(mode);
             for claim in claims {
-                if api
-                    .get_same(&claim.name, &claim.uid)
-                    .await?
-                    .requested_bytes()
-                    != Some(*bytes)
-                {
+                let found = api.get_same(&claim.name, &claim.uid).await?;
+                if found.requested_bytes() != Some(*bytes) {
                     let spec = json!({"resources": {"requests": {"storage": quantity(*bytes)}}});
                     api.patch(
                         &claim.name,
@@ -50,7 +46,7 @@ pub(in crate::execute) async fn advance(
             Ok(StageProgress::Done)
         }
         ResizeEffect::Recreate(stage, planned) => {
-            recreate::advance(cluster, (set, plan.original_run()), *stage, planned, mode).await
+            recreate::advance(cluster, set, plan.original_run(), *stage, planned, mode).await
         }
         ResizeEffect::Pod {
             member,
@@ -68,7 +64,7 @@ pub(in crate::execute) async fn advance(
             container,
             from,
             to,
-        } => resize_template(cluster, set, container, (from, to), mode).await,
+        } => resize_template(cluster, set, container, from, to, mode).await,
     }
 }
 
@@ -122,7 +118,7 @@ pub(crate) async fn container_sizes(
             .resize_policy
             .iter()
             .flatten()
-            .filter(|one| one.restart_policy != "NotRequired");
+            .filter(|policy| policy.restart_policy != "NotRequired");
         restarts_for.extend(policies.map(|policy| policy.resource_name.clone()));
     }
     Ok(ContainerSizes {
@@ -132,6 +128,8 @@ pub(crate) async fn container_sizes(
     })
 }
 
+/// Resizes a container in place. Done when the kubelet reports the new values.
+/// <https://kubernetes.io/docs/tasks/configure-pod-container/resize-container-resources/>
 async fn resize_pod(
     cluster: &Cluster,
     set: &WorkloadRef,
@@ -146,10 +144,9 @@ async fn resize_pod(
             "{member} is not resized yet: {why}"
         )))
     };
-    if !has(
-        &resources(container(pod.spec.as_ref(), name)?.resources.as_ref()),
-        to,
-    ) {
+
+    let requested = resources(container(pod.spec.as_ref(), name)?.resources.as_ref());
+    if !has(&requested, to) {
         let patch = resources_patch(pod.json(), "", name, to);
         pods(cluster, set)
             .with_mode(mode)
@@ -161,6 +158,7 @@ async fn resize_pod(
             Ok(StageProgress::Done)
         };
     }
+
     let mut statuses = pod
         .status
         .iter()
@@ -174,16 +172,20 @@ async fn resize_pod(
             .is_none_or(|state| state.running.is_none())
             || has(&resources(status.resources.as_ref()), to)
     };
+
     let condition = pod
         .conditions()
         .iter()
-        .find(|one| one.type_.starts_with("PodResize"));
-    let message = condition.and_then(|one| one.message.as_deref());
+        .find(|condition| condition.type_.starts_with("PodResize"));
+    let message = condition.and_then(|condition| condition.message.as_deref());
     // The condition of an earlier request stays until the kubelet has seen this one.
-    let is_current = |one: &PodCondition| one.observed_generation == pod.metadata.generation;
+    let is_current =
+        |condition: &PodCondition| condition.observed_generation == pod.metadata.generation;
     match condition {
         None if status.is_none_or(is_resized) => Ok(StageProgress::Done),
-        Some(one) if one.reason.as_deref() == Some("Infeasible") && is_current(one) => {
+        Some(condition)
+            if condition.reason.as_deref() == Some("Infeasible") && is_current(condition) =>
+        {
             Err(ClusterError::Conflict(format!(
                 "{member} cannot be resized: {}",
                 message.unwrap_or_default()
@@ -197,7 +199,8 @@ async fn resize_template(
     cluster: &Cluster,
     set: &WorkloadRef,
     name: &ContainerName,
-    (from, to): (&Resources, &Resources),
+    from: &Resources,
+    to: &Resources,
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
     let sets = statefulset::api(cluster, set).with_mode(mode);
@@ -208,9 +211,11 @@ async fn resize_template(
             set.name
         ))
     };
+
     let current = template_resources(&found, name)?;
     if !has(&current, to) {
-        if !has(&current, from) || mode == RequestMode::Apply && !found.is_on_delete() {
+        let would_restart_pods = mode == RequestMode::Apply && !found.is_on_delete();
+        if !has(&current, from) || would_restart_pods {
             return Err(changed());
         }
         sets.patch_json(
@@ -222,12 +227,16 @@ async fn resize_template(
     if mode == RequestMode::DryRun {
         return Ok(StageProgress::Done);
     }
+
     let found = statefulset::read(cluster, set).await?;
     require_observed(&found)?;
     if !has(&template_resources(&found, name)?, to) {
         return Err(changed());
     }
-    // Otherwise the next server-side apply with other values would conflict with this program.
+
+    // This program must not stay a field manager of the template: the next server-side apply with
+    // other values would report a conflict.
+    // <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
     let mut managed_fields = found.json()["metadata"]["managedFields"].clone();
     let mut own = managed_fields
         .as_array_mut()
@@ -241,27 +250,30 @@ async fn resize_template(
         )
         .await?;
     }
+
     let revision = found.update_revision();
     let revisions = rollout::revisions(cluster, set).await?;
     let resized = |revision: &str| {
         let mut template = revisions
             .iter()
-            .find(|one| one.name == revision)?
+            .find(|stored| stored.name == revision)?
             .template
             .clone();
         set_resources(&mut template["spec"]["containers"], name, to);
         Some(template)
     };
-    for pod in member_pods(cluster, set)
-        .await?
-        .iter()
-        .filter(|pod| pod.label(REVISION_LABEL) != Some(revision))
-    {
-        // The controller compares only this label, so it must not hide any other change.
-        pod.label(REVISION_LABEL)
-            .and_then(resized)
-            .filter(|own| Some(own) == resized(revision).as_ref())
-            .ok_or_else(changed)?;
+    for pod in &member_pods(cluster, set).await? {
+        if pod.label(REVISION_LABEL) == Some(revision) {
+            continue;
+        }
+
+        // The controller compares only the revision label, so a new label must not hide any other
+        // change.
+        let template = pod.label(REVISION_LABEL).and_then(resized);
+        if template.is_none() || template != resized(revision) {
+            return Err(changed());
+        }
+
         complete!(resize_pod(cluster, set, pod, name, to, mode));
         let patch = json!({"metadata": {"uid": pod.uid(), "labels": {REVISION_LABEL: revision}}});
         pods(cluster, set).patch(pod.name(), &patch).await?;
@@ -332,17 +344,15 @@ fn resources(found: Option<&ResourceRequirements>) -> Resources {
 }
 
 fn has(found: &Resources, expected: &Resources) -> bool {
-    [
-        (&found.requests, &expected.requests),
-        (&found.limits, &expected.limits),
-    ]
-    .iter()
-    .all(|(found, expected)| {
-        expected.iter().all(|(name, value)| {
-            found
-                .get(name)
-                .is_some_and(|found| is_same_quantity(found, value))
-        })
+    has_quantities(&found.requests, &expected.requests)
+        && has_quantities(&found.limits, &expected.limits)
+}
+
+fn has_quantities(found: &BTreeMap<String, String>, expected: &BTreeMap<String, String>) -> bool {
+    expected.iter().all(|(name, value)| {
+        found
+            .get(name)
+            .is_some_and(|found| is_same_quantity(found, value))
     })
 }
 
@@ -351,10 +361,11 @@ fn set_resources(containers: &mut Value, name: &ContainerName, to: &Resources) {
         .as_array_mut()
         .into_iter()
         .flatten()
-        .filter(|one| one["name"] == name.as_str())
+        .filter(|container| container["name"] == name.as_str())
     {
-        to.entries()
-            .for_each(|(field, name, value)| container["resources"][field][name] = json!(value));
+        for (field, resource, value) in to.entries() {
+            container["resources"][field][resource] = json!(value);
+        }
     }
 }
 

@@ -8,7 +8,8 @@ use crate::cluster::{Cluster, ClusterError, MANAGER, RequestMode, Stored};
 use crate::model::{Revision, STRATEGY_ANNOTATION};
 use crate::plan::WorkloadRef;
 
-/// The hold makes this program the only manager of the field.
+/// Whether another user or controller has set the update strategy since the hold, which made this
+/// program its only field manager.
 fn is_strategy_set_by_others(set: &StatefulSet) -> bool {
     let others = set
         .metadata
@@ -22,12 +23,11 @@ fn is_strategy_set_by_others(set: &StatefulSet) -> bool {
 
 /// Fails with a retryable error while the status of a StatefulSet refers to an earlier spec.
 pub(super) fn require_observed(set: &StatefulSet) -> Result<(), ClusterError> {
-    if set
+    let observed = set
         .status
         .as_ref()
-        .and_then(|status| status.observed_generation)
-        == set.metadata.generation
-    {
+        .and_then(|status| status.observed_generation);
+    if observed == set.metadata.generation {
         return Ok(());
     }
     Err(ClusterError::Outdated(
@@ -35,8 +35,9 @@ pub(super) fn require_observed(set: &StatefulSet) -> Result<(), ClusterError> {
     ))
 }
 
-/// Sets `OnDelete` and saves the previous update strategy in an annotation, or restores that. Each
-/// is one write, so the strategy cannot be lost.
+/// Sets `OnDelete` and saves the previous update strategy in an annotation, or restores the saved
+/// strategy. Each is one write, so the strategy cannot be lost.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#update-strategies>
 ///
 /// # Errors
 /// [`ClusterError::Conflict`] if the restored strategy would restart pods.
@@ -49,18 +50,25 @@ pub(in crate::execute) async fn hold(
     let found = statefulset::read(cluster, set).await?;
     let saved = found.annotation(STRATEGY_ANNOTATION);
     let own = &found.json()["spec"]["updateStrategy"];
-    let (strategy, annotation) = match (held, found.is_on_delete(), saved) {
-        (true, true, _) | (false, _, None) => return Ok(()),
-        (true, false, _) => (
-            json!({"type": "OnDelete", "rollingUpdate": null}),
-            json!(own.to_string()),
-        ),
-        // Another user or controller has set a strategy since.
-        (false, on_delete, Some(_)) if !on_delete || is_strategy_set_by_others(&found) => {
-            (own.clone(), Value::Null)
+
+    let (strategy, annotation) = if held {
+        if found.is_on_delete() {
+            return Ok(());
         }
-        (false, _, Some(saved)) => (restored_strategy(&found, saved)?, Value::Null),
+        let on_delete = json!({"type": "OnDelete", "rollingUpdate": null});
+        (on_delete, json!(own.to_string()))
+    } else {
+        let Some(saved) = saved else {
+            return Ok(());
+        };
+        if !found.is_on_delete() || is_strategy_set_by_others(&found) {
+            // Another user or controller has set a strategy since the hold.
+            (own.clone(), Value::Null)
+        } else {
+            (restored_strategy(&found, saved)?, Value::Null)
+        }
     };
+
     let patch = json!({
         "metadata": {"annotations": {STRATEGY_ANNOTATION: annotation}},
         "spec": {"updateStrategy": strategy},
@@ -80,21 +88,25 @@ pub(in crate::execute) async fn hold(
 pub(in crate::execute) async fn set_template(
     cluster: &Cluster,
     set: &WorkloadRef,
-    (from, to): (&str, &str),
+    from: &str,
+    to: &str,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let revisions = revisions(cluster, set).await?;
-    let revision = revisions.iter().find(|one| one.name == to);
+    let revision = revisions.iter().find(|revision| revision.name == to);
     let revision =
         revision.ok_or_else(|| ClusterError::NotFound(format!("revision {to} not found")))?;
+
     let found = statefulset::read(cluster, set).await?;
     require_observed(&found)?;
-    if found.update_revision() != from || mode == RequestMode::Apply && !found.is_on_delete() {
+    let would_restart_pods = mode == RequestMode::Apply && !found.is_on_delete();
+    if found.update_revision() != from || would_restart_pods {
         return Err(ClusterError::Conflict(format!(
             "another user or controller changed statefulset/{}",
             set.name
         )));
     }
+
     let patch = json!([
         {"op": "replace", "path": "/metadata/resourceVersion", "value": found.version()},
         {"op": "replace", "path": "/spec/template", "value": revision.template},
@@ -114,16 +126,16 @@ pub(crate) async fn revisions(
         .namespaced::<ControllerRevision>(&set.namespace)
         .list()
         .await?;
-    let read = |one: &Stored<ControllerRevision>| {
+    let read = |stored: &Stored<ControllerRevision>| {
         Some(Revision {
-            name: one.name().to_owned(),
-            number: one.revision.try_into().ok()?,
-            template: template_of(one)?,
+            name: stored.name().to_owned(),
+            number: stored.revision.try_into().ok()?,
+            template: template_of(stored)?,
         })
     };
     Ok(all
         .iter()
-        .filter(|one| one.is_owned_by(&set.uid))
+        .filter(|stored| stored.is_owned_by(&set.uid))
         .filter_map(read)
         .collect())
 }
@@ -141,17 +153,16 @@ pub(super) fn template_of(revision: &ControllerRevision) -> Option<Value> {
 /// replace the others at once.
 fn restored_strategy(set: &Stored<StatefulSet>, saved: &str) -> Result<Value, ClusterError> {
     require_observed(set)?;
-    if set
+    let updated = set
         .status
         .as_ref()
-        .and_then(|status| status.updated_replicas)
-        .unwrap_or(0)
-        != set.pods()
-    {
+        .and_then(|status| status.updated_replicas);
+    if updated.unwrap_or(0) != set.pods() {
         return Err(ClusterError::Outdated(
             "some pods have an old revision".to_owned(),
         ));
     }
+
     let strategy = serde_json::from_str(saved)
         .ok()
         .filter(|strategy: &Value| strategy["type"].is_string());

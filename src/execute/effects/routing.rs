@@ -19,7 +19,8 @@ pub(in crate::execute) async fn set_selector(
     namespace: &Namespace,
     service: &ObjectRef,
     key: &str,
-    (from, to): (&str, &str),
+    from: &str,
+    to: &str,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let services = cluster.namespaced::<Service>(namespace).with_mode(mode);
@@ -32,6 +33,7 @@ pub(in crate::execute) async fn set_selector(
     if selected == Some(to) {
         return Ok(());
     }
+
     let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
     if selected.is_none_or(|selected| ![set(from), set(to)].contains(&set(selected))) {
         return Err(changed_error(
@@ -40,6 +42,7 @@ pub(in crate::execute) async fn set_selector(
             Some(from),
         ));
     }
+
     let patch = json!({
         "metadata": {"annotations": {WRITES_ANNOTATION: "true"}},
         "spec": {"selector": {key: to}},
@@ -53,7 +56,8 @@ pub(in crate::execute) async fn set_label(
     namespace: &Namespace,
     pod: &ObjectRef,
     key: &str,
-    (from, to): (Option<&str>, Option<&str>),
+    from: Option<&str>,
+    to: Option<&str>,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let pods = cluster.namespaced::<Pod>(namespace).with_mode(mode);
@@ -73,8 +77,12 @@ pub(in crate::execute) async fn set_label(
 }
 
 fn changed_error(label: &str, found: Option<&str>, planned: Option<&str>) -> ClusterError {
-    let [found, planned] = [found, planned]
-        .map(|value| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\"")));
+    let describe = |value: Option<&str>| match value {
+        Some(value) => format!("\"{value}\""),
+        None => "not set".to_owned(),
+    };
+    let found = describe(found);
+    let planned = describe(planned);
     ClusterError::Conflict(format!(
         "{label} is {found}, not {planned}: another user or controller changed it"
     ))
@@ -85,27 +93,18 @@ pub(in crate::execute) async fn replace_endpoint(
     cluster: &Cluster,
     namespace: &Namespace,
     list: &AddressList,
-    targets: (&[&EndpointTarget], &EndpointTarget),
+    from: &[&EndpointTarget],
+    to: &EndpointTarget,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     match list.kind {
         AddressListKind::Endpoints => {
-            replace_in(
-                cluster.namespaced::<Endpoints>(namespace).with_mode(mode),
-                list,
-                targets,
-            )
-            .await
+            let lists = cluster.namespaced::<Endpoints>(namespace);
+            replace_in(lists.with_mode(mode), list, from, to).await
         }
         AddressListKind::EndpointSlice => {
-            replace_in(
-                cluster
-                    .namespaced::<EndpointSlice>(namespace)
-                    .with_mode(mode),
-                list,
-                targets,
-            )
-            .await
+            let lists = cluster.namespaced::<EndpointSlice>(namespace);
+            replace_in(lists.with_mode(mode), list, from, to).await
         }
     }
 }
@@ -113,7 +112,8 @@ pub(in crate::execute) async fn replace_endpoint(
 async fn replace_in<K: Metadata<Ty = ObjectMeta> + DeserializeOwned>(
     lists: Api<'_, K>,
     list: &AddressList,
-    (from, to): (&[&EndpointTarget], &EndpointTarget),
+    from: &[&EndpointTarget],
+    to: &EndpointTarget,
 ) -> Result<(), ClusterError> {
     let found = lists.get_same(&list.name, &list.uid).await?;
     // Replacing `to` by itself makes a repetition harmless.
@@ -136,10 +136,12 @@ fn replace_address_patch(
     to: &EndpointTarget,
 ) -> Option<Value> {
     let (entry, address_path) = match kind {
-        AddressListKind::Endpoints => find_nested_path(object, "subsets", "addresses", |entry| {
-            entry["ip"] == from.address
-        })
-        .map(|pointer| (pointer.clone(), format!("{pointer}/ip")))?,
+        AddressListKind::Endpoints => {
+            let pointer = find_nested_path(object, "subsets", "addresses", |entry| {
+                entry["ip"] == from.address
+            })?;
+            (pointer.clone(), format!("{pointer}/ip"))
+        }
         AddressListKind::EndpointSlice => {
             let pointer = find_nested_path(object, "endpoints", "addresses", |address| {
                 address == &from.address
@@ -147,6 +149,7 @@ fn replace_address_patch(
             (pointer.split("/addresses/").next()?.to_owned(), pointer)
         }
     };
+
     let mut operations = vec![
         json!({
             "op": "test",
@@ -156,6 +159,7 @@ fn replace_address_patch(
         json!({"op": "test", "path": address_path, "value": from.address}),
         json!({"op": "replace", "path": address_path, "value": to.address}),
     ];
+
     let mut replace_if_present = |field: &str, value: Value| {
         let path = format!("{entry}/{field}");
         if object.pointer(&path).is_some() {
@@ -179,8 +183,8 @@ fn find_nested_path(
         .as_array()?
         .iter()
         .enumerate()
-        .find_map(|(at, one)| {
-            let found = one[inner].as_array()?.iter().position(&predicate)?;
+        .find_map(|(at, element)| {
+            let found = element[inner].as_array()?.iter().position(&predicate)?;
             Some(format!("/{outer}/{at}/{inner}/{found}"))
         })
 }

@@ -25,7 +25,8 @@ pub(super) async fn read(
 pub(in crate::execute) async fn scale(
     cluster: &Cluster,
     set: &WorkloadRef,
-    (from, to): (u32, u32),
+    from: u32,
+    to: u32,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let sets = api(cluster, set).with_mode(mode);
@@ -36,6 +37,7 @@ pub(in crate::execute) async fn scale(
             "statefulset/{name} was deleted and recreated"
         )));
     }
+
     let found = scale
         .spec
         .as_ref()
@@ -46,6 +48,7 @@ pub(in crate::execute) async fn scale(
             format!("replicas is {found}, not {from}: another user or controller changed it");
         return Err(ClusterError::Conflict(message));
     }
+
     let patch = json!({"metadata": {"resourceVersion": scale.version()}, "spec": {"replicas": to}});
     sets.patch_scale(name, &patch).await.map(drop)
 }
@@ -53,7 +56,8 @@ pub(in crate::execute) async fn scale(
 pub(in crate::execute) async fn annotate(
     cluster: &Cluster,
     set: &WorkloadRef,
-    (key, value): (&str, &str),
+    key: &str,
+    value: &str,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     // The server rejects the patch if the uid differs, because a uid cannot be changed.

@@ -82,6 +82,7 @@ pub(crate) async fn classes(
         listed => listed?,
     };
     let volumes = cluster.cluster_scoped::<PersistentVolume>().list().await?;
+
     let class_of = |claim: &ObjectRef| {
         let volume = volumes
             .iter()
@@ -109,12 +110,13 @@ pub(in crate::execute) async fn create(
 ) -> Result<StageProgress, ClusterError> {
     let snapshots = cluster.namespaced::<VolumeSnapshot>(namespace);
     let existing = snapshots.list_labelled(HELPER_LABEL, &run.0).await?;
+
     let mut progress = StageProgress::Done;
     for (claim, class) in claims {
         let name = format!("{}-{run}", claim.name);
         let snapshot = if let Some(found) = existing
             .iter()
-            .find(|one| one.metadata.name.as_ref() == Some(&name))
+            .find(|snapshot| snapshot.metadata.name.as_ref() == Some(&name))
         {
             found
         } else {
@@ -126,6 +128,7 @@ pub(in crate::execute) async fn create(
                 .create(&manifest(&name, class, run, &claim))
                 .await?
         };
+
         if snapshot.status.ready_to_use != Some(true) {
             let error = snapshot
                 .status

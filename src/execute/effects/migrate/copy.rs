@@ -76,6 +76,7 @@ impl VolumeCopy<'_> {
     /// If copying fails, or the data changes faster than it is copied.
     pub(in crate::execute) async fn copy_live(&self) -> Result<(), SendError> {
         self.install_movers().await?;
+
         let max_downtime = Duration::from_secs(self.migration.relocation.max_downtime_seconds);
         let mut durations: Vec<Duration> = Vec::new();
         loop {
@@ -101,6 +102,7 @@ impl VolumeCopy<'_> {
                     )
                     .await;
                 self.keep_copy_if_unreadable(relocated, sent).await?;
+
                 let session = Session {
                     work: "verify",
                     description: "verifying",
@@ -113,14 +115,19 @@ impl VolumeCopy<'_> {
                     Err(failed) => return Err(failed.into()),
                 }
             }
-            durations.push(started.elapsed());
-            let Some(last) = durations.last().filter(|_| pass > 1) else {
+
+            let took = started.elapsed();
+            durations.push(took);
+            // The first pass copies everything, so its duration predicts nothing.
+            if pass == 1 {
                 continue;
-            };
-            let predicted = *last * 2 + FIXED_DOWNTIME;
+            }
+
+            let predicted = took * 2 + FIXED_DOWNTIME;
             if predicted <= max_downtime {
                 return Ok(());
             }
+
             // Files that were written shortly before the first pass are read again for a while,
             // even if nothing changes.
             let before_last_two: Duration = durations.iter().rev().skip(2).sum();
@@ -151,6 +158,7 @@ impl VolumeCopy<'_> {
     pub(in crate::execute) async fn copy_final(&self) -> Result<FinalCopy, SendError> {
         let started = Stopwatch::start();
         self.install_movers().await?;
+
         let session = Session {
             pass: PassKind::Final,
             verify: self.extent(),
@@ -160,21 +168,16 @@ impl VolumeCopy<'_> {
         let mut fingerprints = Vec::new();
         for relocated in &self.migration.relocation.claims {
             let sent = self.run_session(relocated, session).await;
-            fingerprints.push((
-                relocated,
-                self.keep_copy_if_unreadable(relocated, sent)
-                    .await?
-                    .fingerprint,
-            ));
+            let outcome = self.keep_copy_if_unreadable(relocated, sent).await?;
+            fingerprints.push((relocated, outcome.fingerprint));
         }
-        // Each pass has watched only its own volume.
+
+        // A pass detects writes only to its own volume. All volumes but the last may have changed
+        // during a later pass.
         fingerprints.pop();
         for (relocated, fingerprint) in fingerprints {
-            if self
-                .fingerprint(relocated)
-                .await?
-                .is_none_or(|now| Some(now) != fingerprint)
-            {
+            let current = self.fingerprint(relocated).await?;
+            if current.is_none() || current != fingerprint {
                 let why = format!(
                     "pvc/{} has changed since its final pass",
                     relocated.claim.name
@@ -182,6 +185,7 @@ impl VolumeCopy<'_> {
                 return Err(SessionError::Mover(FaultKind::Changing, why).into());
             }
         }
+
         Ok(self.migration.record_final_copy(started).await?)
     }
 
@@ -242,19 +246,19 @@ impl VolumeCopy<'_> {
             let file = mover_path(program);
             let namespace = &self.migration.workload.namespace;
             let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
-            if let Answer::Ended { exit_code: 0, .. } = self
-                .migration
-                .cluster
+            let cluster = self.migration.cluster;
+            let tested = cluster
                 .exec(
                     namespace,
                     &pod,
                     &self.shell(&stop_and_test),
                     INSTALL_TIMEOUT,
                 )
-                .await
-            {
+                .await;
+            if let Answer::Ended { exit_code: 0, .. } = tested {
                 continue;
             }
+
             (self.on_progress)(format!("installing the mover in {pod}"), None);
             // A lost connection looks like the end of the input.
             let size = program.len();
@@ -263,14 +267,9 @@ impl VolumeCopy<'_> {
                  $new && mv $new {file}"
             );
             let install = self.shell(&install_script);
-            match self
-                .migration
-                .cluster
-                .exec_with_input(
-                    &Command::probe(namespace, &pod, &install),
-                    program,
-                    INSTALL_TIMEOUT,
-                )
+            let command = Command::probe(namespace, &pod, &install);
+            match cluster
+                .exec_with_input(&command, program, INSTALL_TIMEOUT)
                 .await
             {
                 Answer::Ended { exit_code: 0, .. } => {}
@@ -338,13 +337,14 @@ impl VolumeCopy<'_> {
     async fn run_mover_pair(
         &self,
         relocated: &RelocatedClaim,
-        Session {
+        session: Session<'_>,
+    ) -> Result<Outcome, SessionError> {
+        let Session {
             work,
             pass,
             verify,
             description,
-        }: Session<'_>,
-    ) -> Result<Outcome, SessionError> {
+        } = session;
         let [reader, writer] = &self.programs;
         let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
         let sender_keys = keys()?;
@@ -352,6 +352,7 @@ impl VolumeCopy<'_> {
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let (sender, address) =
             tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
+
         let receive = ReceiveRequest {
             version: VERSION.to_owned(),
             root: root.clone(),
@@ -369,6 +370,7 @@ impl VolumeCopy<'_> {
                 let _ = sender.send(*port);
             }
         });
+
         let sending = async {
             let port = port.await.map_err(|_| {
                 SessionError::Lost("the mover on the target node did not start".to_owned())
@@ -397,7 +399,9 @@ impl VolumeCopy<'_> {
                     self.report(
                         description,
                         &relocated.claim.name,
-                        [*bytes, *bytes_total, *bytes_per_second],
+                        *bytes,
+                        *bytes_total,
+                        *bytes_per_second,
                     );
                 }
                 Event::Done(done) => outcome = Some(done.clone()),
@@ -413,6 +417,7 @@ impl VolumeCopy<'_> {
                 SessionError::Lost("the mover on the source node ended without a result".to_owned())
             })
         };
+
         tokio::pin!(receiving, sending);
         tokio::select! {
             sent = &mut sending => {
@@ -420,16 +425,21 @@ impl VolumeCopy<'_> {
                 receiving.await?;
                 Ok(outcome)
             }
-            received = &mut receiving => match (received, tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await) {
-                (Ok(()), Ok(outcome)) | (Err(_), Ok(outcome @ Err(_))) => outcome,
-                (Err(failed), _) => Err(failed),
-                (Ok(()), Err(_)) => Err(SessionError::Lost("the mover on the source node does not exit".to_owned())),
-            },
+            received = &mut receiving => {
+                let sent = tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await;
+                match (received, sent) {
+                    (Ok(()), Ok(outcome)) => outcome,
+                    (Err(_), Ok(Err(failed))) | (Err(failed), _) => Err(failed),
+                    (Ok(()), Err(_)) => Err(SessionError::Lost(
+                        "the mover on the source node does not exit".to_owned(),
+                    )),
+                }
+            }
         }
     }
 
     /// Reports how many bytes of a PVC are copied, of how many, and how many in a second.
-    fn report(&self, description: &str, claim: &str, [done, total, rate]: [u64; 3]) {
+    fn report(&self, description: &str, claim: &str, done: u64, total: u64, rate: u64) {
         let text = format!(
             "{description}: {} of {} of {claim}, {}/s",
             bytes(done),
@@ -475,6 +485,7 @@ impl VolumeCopy<'_> {
             + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
         let command = Command::probe(&self.migration.workload.namespace, &pod, &probe);
+
         let mut failed = None;
         let mut unparsed = None;
         let ended = self
@@ -492,6 +503,7 @@ impl VolumeCopy<'_> {
                 },
             )
             .await;
+
         match (ended, failed, unparsed) {
             (_, Some(failed), _) => Err(failed),
             (Ok(0), None, None) => Ok(()),
@@ -506,7 +518,7 @@ impl VolumeCopy<'_> {
     }
 }
 
-/// Kills the movers that were started from a directory: that of a client that has died still
+/// Kills the movers that were started from a directory. The mover of a client that has died still
 /// writes, and keeps the volume locked.
 pub(super) fn stop_movers_script(directory: &str) -> String {
     format!(

@@ -100,6 +100,7 @@ impl Migration<'_> {
             // interrupted.
             complete!(self.rebind_claims(Direction::ToOld));
         }
+
         match stage {
             Stage::Protect => self.protect().await?,
             Stage::Unprotect => self.unprotect().await?,
@@ -159,26 +160,21 @@ impl Migration<'_> {
 
     /// What the old volumes have once the member is in sync on the new ones.
     fn old_data(&self) -> RetainedData {
-        match (self.plan.accepts(Rule::Diverged), self.relocation) {
-            (
-                false,
-                Relocation {
-                    was_fenced: true, ..
-                },
-            ) => RetainedData::Replaced,
-            (
-                false,
-                Relocation {
-                    may_have_diverged: false,
-                    ..
-                },
-            ) => RetainedData::Superseded,
-            (_, _) => RetainedData::Unique,
+        if self.plan.accepts(Rule::Diverged) {
+            return RetainedData::Unique;
+        }
+        if self.relocation.was_fenced {
+            return RetainedData::Replaced;
+        }
+        if self.relocation.may_have_diverged {
+            RetainedData::Unique
+        } else {
+            RetainedData::Superseded
         }
     }
 
     /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former
-    /// primary, so it stays until that has new volumes.
+    /// primary, so it stays until the member has new volumes.
     async fn inherited_gate(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
         if !self.relocation.empty {
             return Ok(None);

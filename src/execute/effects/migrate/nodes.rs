@@ -57,7 +57,8 @@ impl Migration<'_> {
         set_taint(
             self.cluster,
             &node.node,
-            (&self.run.relocation_taint(), &value),
+            &self.run.relocation_taint(),
+            &value,
             add,
             mode,
         )
@@ -112,6 +113,7 @@ impl Migration<'_> {
         let Some(node) = self.read_node(source).await? else {
             return Ok(StageProgress::Done);
         };
+
         let is_by_this_run = |key| node.annotation(key) == Some(&self.run.0);
         if is_by_this_run(CORDONED_BY) {
             self.patch_cordon(&node, false, json!({CORDONED_BY: null}))
@@ -121,6 +123,7 @@ impl Migration<'_> {
         if !node.is_cordoned() && !is_by_this_run(UNCORDONED_BY) {
             return Ok(StageProgress::Done);
         }
+
         if !self.needs_scheduling().await? {
             if is_by_this_run(UNCORDONED_BY) {
                 self.patch_cordon(&node, true, json!({UNCORDONED_BY: null}))
@@ -128,6 +131,7 @@ impl Migration<'_> {
             }
             return Ok(StageProgress::Done);
         }
+
         if node.is_cordoned() {
             self.patch_cordon(&node, false, json!({UNCORDONED_BY: self.run}))
                 .await?;
@@ -138,8 +142,8 @@ impl Migration<'_> {
         )))
     }
 
-    /// Whether a pod of the member still has to be scheduled. A member that was scaled away never
-    /// is.
+    /// Whether a pod of the member still has to be scheduled. False for a member that a scale-down
+    /// has removed.
     async fn needs_scheduling(&self) -> Result<bool, ClusterError> {
         let pod = self.member_pod().await?;
         let set = statefulset::read(self.cluster, self.workload).await?;
@@ -169,8 +173,9 @@ impl Migration<'_> {
                 .await?;
             return Ok(StageProgress::Done);
         }
-        // The taints of other migrations as well: otherwise two migrations to one node would wait
-        // for each other.
+
+        // The pod also tolerates the taints of other migrations. Otherwise two migrations to one
+        // node would wait for each other.
         let node = self
             .nodes()
             .get_same(&target.node.name, &target.node.uid)
@@ -182,7 +187,13 @@ impl Migration<'_> {
         let was_added = self
             .add_tolerations(&pod, &keys, RequestMode::Apply)
             .await?;
-        let failure = pod.scheduling_failure().filter(|_| !was_added);
+
+        // A failure from before the new tolerations is outdated.
+        let failure = if was_added {
+            None
+        } else {
+            pod.scheduling_failure()
+        };
         if failure.is_some_and(|why| why.contains(UNBOUND_CLAIMS)) {
             self.retry_scheduling().await?;
         }
@@ -222,11 +233,12 @@ impl Migration<'_> {
         let missing: Vec<Value> = keys
             .iter()
             .map(|key| toleration(key))
-            .filter(|one| !current.contains(one))
+            .filter(|needed| !current.contains(needed))
             .collect();
         if missing.is_empty() {
             return Ok(false);
         }
+
         // No resource version: the scheduler updates the status at any time, and the API server
         // refuses to remove a toleration.
         let tolerations = [current, missing].concat();

@@ -26,14 +26,16 @@ const ERASE_TIMEOUT: Duration = Duration::from_secs(50);
 fn for_each_entry(command: &str) -> String {
     format!(
         r#"cd "$1" && [ -r . ] || exit 1
-for f in * .[!.]* ..?*; do if [ "$f" != lost+found ] && {{ [ -e "$f" ] || [ -L "$f" ]; }}; then {command}; fi; done"#
+for f in * .[!.]* ..?*; do
+  if [ "$f" != lost+found ] && {{ [ -e "$f" ] || [ -L "$f" ]; }}; then {command}; fi
+done"#
     )
 }
 
 /// Whether a `LimitRange` has refused small requests, by the messages of its admission plugin.
 fn is_below_limit_range(error: &str) -> bool {
-    error.contains("minimum") && error.contains("usage per")
-        || error.contains("max limit to request ratio")
+    let is_below_minimum = error.contains("minimum") && error.contains("usage per");
+    is_below_minimum || error.contains("max limit to request ratio")
 }
 
 /// Whether the container of a copy pod could not start its command.
@@ -53,8 +55,11 @@ impl Migration<'_> {
         let mut old_claims = Vec::new();
         for relocated in &self.relocation.claims {
             let old = self.old_claim(relocated).await?;
-            terminating = terminating.or(old.is_terminating().then_some(&relocated.claim.name));
-            awaited = awaited.or(self.ensure_copy_claim(relocated, &old).await?);
+            if terminating.is_none() && old.is_terminating() {
+                terminating = Some(&relocated.claim.name);
+            }
+            let pending = self.ensure_copy_claim(relocated, &old).await?;
+            awaited = awaited.or(pending);
             old_claims.push(old);
         }
         if let Some(name) = terminating
@@ -64,6 +69,7 @@ impl Migration<'_> {
                 "pvc/{name} is terminating: no pod can mount it"
             )));
         }
+
         // Without a copy, the pod on the target node only reserves capacity for the member, and
         // proves that it can be scheduled there.
         let sides = if self.relocation.empty {
@@ -76,6 +82,7 @@ impl Migration<'_> {
                 return Ok(StageProgress::Waiting(awaited.unwrap_or(why)));
             }
         }
+
         for (relocated, old) in self.relocation.claims.iter().zip(&old_claims) {
             let volume = self.protect_new_volume(relocated, old).await?;
             if volume.annotation(COPIED_ANNOTATION).is_none() {
@@ -85,36 +92,43 @@ impl Migration<'_> {
         Ok(StageProgress::Done)
     }
 
+    async fn create_copy_pod(&self, side: Side) -> Result<(), ClusterError> {
+        let set = statefulset::read(self.cluster, self.workload).await?;
+        let member = self.member_pod().await?;
+        let relabelling = match side {
+            Side::Reader => self.relabelling(member.as_ref()).await,
+            Side::Writer | Side::Gate => Relabelling::Harmless,
+        };
+        let blueprint = Blueprint {
+            set: set.json(),
+            member: member.as_ref().map(Stored::json),
+            relocation: self.relocation,
+            run: self.run,
+            relabelling,
+        };
+
+        let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
+        match self.pods().create(&manifest).await {
+            Err(error) if is_below_limit_range(&error.to_string()) => {
+                manifest["spec"]["containers"][0]["resources"] = blueprint
+                    .member_resources()
+                    .map_err(ClusterError::Malformed)?;
+                self.pods().create(&manifest).await?
+            }
+            created => created?,
+        };
+        Ok(())
+    }
+
     /// Creates one of the copy pods, unless it exists. Returns why it does not run yet.
     pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
-            let set = statefulset::read(self.cluster, self.workload).await?;
-            let member = self.member_pod().await?;
-            let relabelling = self
-                .relabelling(member.as_ref().filter(|_| side == Side::Reader))
-                .await;
-            let blueprint = Blueprint {
-                set: set.json(),
-                member: member.as_ref().map(Stored::json),
-                relocation: self.relocation,
-                run: self.run,
-                relabelling,
-            };
-            let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
-            match self.pods().create(&manifest).await {
-                Err(error) if is_below_limit_range(&error.to_string()) => {
-                    manifest["spec"]["containers"][0]["resources"] =
-                        blueprint
-                            .member_resources()
-                            .map_err(ClusterError::Malformed)?;
-                    self.pods().create(&manifest).await?
-                }
-                created => created?,
-            };
+            self.create_copy_pod(side).await?;
             return Ok(Some(format!("{name} is starting")));
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
+
         let ended = pod
             .first_container_state()
             .and_then(|state| state.terminated.as_ref());
@@ -122,7 +136,8 @@ impl Migration<'_> {
         match pod.phase() {
             _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
             "Running" => Ok(None),
-            // A placeholder has had the volumes provisioned and mounted by then.
+            // A placeholder needs no shell: its volumes were provisioned and mounted before it
+            // failed.
             "Failed" if lacks_shell && side == Side::Writer && self.relocation.empty => Ok(None),
             // A new pod would fail in the same way.
             "Failed" if lacks_shell => Err(ClusterError::Conflict(format!(
@@ -151,16 +166,10 @@ impl Migration<'_> {
         if member.is_none_or(|pod| pod.phase() != "Running") {
             return Relabelling::Harmless;
         }
-        match self
-            .run_in(
-                self.relocation.member.clone(),
-                ["cat", "/proc/self/attr/current"]
-                    .map(str::to_owned)
-                    .to_vec(),
-                COMMAND_TIMEOUT,
-            )
-            .await
-        {
+
+        let pod = self.relocation.member.clone();
+        let argv = vec!["cat".to_owned(), "/proc/self/attr/current".to_owned()];
+        match self.run_in(pod, argv, COMMAND_TIMEOUT).await {
             Answer::Ended {
                 exit_code: 0,
                 stdout,
@@ -169,7 +178,7 @@ impl Migration<'_> {
             // The kernel has no security module.
             Answer::Ended { stderr, .. }
                 if stderr.contains("Invalid argument")
-                    || stderr.contains("No such file") && stderr.contains("/proc/") =>
+                    || (stderr.contains("No such file") && stderr.contains("/proc/")) =>
             {
                 Relabelling::Harmless
             }
@@ -220,17 +229,17 @@ impl Migration<'_> {
             .await?;
             Ok(StageProgress::Done)
         };
-        // Without a shell, nothing can list it. It is empty if it was provisioned for this run.
+
+        // Without a shell, the volume cannot be listed. It is empty if it was provisioned for this
+        // run.
         if self.relocation.empty
             && volume.annotation(STATIC_ANNOTATION).is_none()
-            && self
-                .copy_pod(Side::Writer)
-                .await?
-                .as_ref()
-                .is_some_and(lacks_shell)
+            && let Some(writer) = self.copy_pod(Side::Writer).await?
+            && lacks_shell(&writer)
         {
             return mark_as_copy().await;
         }
+
         match self
             .run_on_volume(relocated, &for_each_entry(r#"echo "/$f""#), COMMAND_TIMEOUT)
             .await
@@ -271,6 +280,7 @@ impl Migration<'_> {
         if !self.is_running(Side::Writer).await? {
             return Ok(StageProgress::Done);
         }
+
         let erase = format!(
             "{}\n{}",
             stop_movers_script(WORK_DIR),
@@ -329,12 +339,16 @@ impl Migration<'_> {
         for relocated in &self.relocation.claims {
             claims.extend(self.copy_claim(relocated).await?);
         }
-        if let Some(pod) = writer.as_ref().filter(|pod| !pod.is_terminating()) {
+
+        if let Some(pod) = &writer
+            && !pod.is_terminating()
+        {
             self.pods().delete(pod.name(), pod.uid()).await?;
         }
         for claim in claims.iter().filter(|claim| !claim.is_terminating()) {
             self.claims().delete(claim.name(), claim.uid()).await?;
         }
+
         Ok(match (writer, claims.first()) {
             (Some(pod), _) => StageProgress::Waiting(format!("{} is terminating", pod.name())),
             (None, Some(claim)) => {

@@ -136,13 +136,14 @@ impl Migration<'_> {
                 )
                 .await?;
             }
+
             let mut policy = "Retain";
             if self.is_in_use(relocated, &volume).await? {
                 // Data that was retained stays retained, whatever policy a static PV had before.
-                let of_static = volume
-                    .annotation(STATIC_ANNOTATION)
-                    .filter(|_| relocated.new_policy() != "Retain");
-                policy = of_static.unwrap_or(relocated.new_policy());
+                policy = match volume.annotation(STATIC_ANNOTATION) {
+                    Some(original) if relocated.new_policy() != "Retain" => original,
+                    Some(_) | None => relocated.new_policy(),
+                };
                 let patch = json!({
                     "metadata": {
                         "uid": volume.claim_uid(),
@@ -151,6 +152,7 @@ impl Migration<'_> {
                 });
                 self.claims().patch(&relocated.claim.name, &patch).await?;
             }
+
             // After a rebuild, `undo` can still return to the old volume while that is kept, and
             // needs the marks to find the new one.
             if self.relocation.empty {
@@ -168,6 +170,7 @@ impl Migration<'_> {
         self.set_relocation_taint(target, false, RequestMode::Apply)
             .await?;
         self.force_delete_copy_pod(Side::Reader).await?;
+
         // Nothing can be deleted on a node that is down, and the undo must not wait for it.
         let is_target_ready = self.is_node_ready(&target.node.name).await?;
         for relocated in &self.relocation.claims {
@@ -184,19 +187,20 @@ impl Migration<'_> {
                 complete!(self.erase_copy(relocated, &volume));
             }
         }
+
         if !is_target_ready {
             self.force_delete_copy_pod(Side::Writer).await?;
         }
         complete!(self.delete_writer());
+
         for relocated in &self.relocation.claims {
             let Some(volume) = self.new_volume(relocated).await? else {
                 continue;
             };
             let has_copy = volume.annotation(COPIED_ANNOTATION).is_some();
-            match (
-                volume.annotation(STATIC_ANNOTATION),
-                self.reason_to_retain(relocated, &volume).await?,
-            ) {
+            let static_policy = volume.annotation(STATIC_ANNOTATION);
+            let reason_to_retain = self.reason_to_retain(relocated, &volume).await?;
+            match (static_policy, reason_to_retain) {
                 (Some(policy), _) if !has_copy => {
                     self.return_static_volume(&volume, policy).await?
                 }
@@ -226,6 +230,7 @@ impl Migration<'_> {
         {
             return Ok(None);
         }
+
         // The old PVC may be gone, and only its name is needed to find the volume again.
         let old =
             Pvc::decode(json!({"metadata": {"name": relocated.claim.name}})).unwrap_or_default();
@@ -243,11 +248,13 @@ impl Migration<'_> {
         {
             return Ok(Some(RetainedData::Unique));
         }
+
         // Some provisioners name the directory after the PVC, so it may be that of a PV that an
         // earlier run has retained.
         if volume_with_same_data(self.cluster, volume).await?.is_some() {
             return Ok(Some(RetainedData::Unique));
         }
+
         // A PV stays `Bound` when its node fails.
         if volume.label(RETAINED_LABEL).is_some()
             || !self
@@ -256,17 +263,23 @@ impl Migration<'_> {
         {
             return Ok(Some(RetainedData::Rescued));
         }
+
         let is_old_in_use = match self.old_volume(relocated).await? {
             Some(old) => fence::is_fenced(&old) || self.is_in_use(relocated, &old).await?,
             None => false,
         };
-        Ok((!is_old_in_use).then_some(RetainedData::Unique))
+        if is_old_in_use {
+            Ok(None)
+        } else {
+            Ok(Some(RetainedData::Unique))
+        }
     }
 
     /// Makes a PV that existed before the run available again, as it was.
     async fn return_static_volume(&self, volume: &Pv, policy: &str) -> Result<(), ClusterError> {
         // One patch: with the policy `Delete`, a PV that still refers to its deleted PVC would be
         // erased.
+        // <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#reclaiming>
         let mut patch = without_marks(policy);
         patch["metadata"]["annotations"][BOUND_BY_CONTROLLER] = Value::Null;
         patch["spec"]["claimRef"] = Value::Null;
@@ -335,6 +348,7 @@ pub(in crate::execute) async fn delete_volume(
             other.name()
         )));
     }
+
     if has_provisioner(&volume) {
         set_reclaim_policy(cluster, &volume, "Delete").await?;
     }

@@ -30,7 +30,7 @@ const CLAIM_FIELDS: &[&str] = &[
     "volumeAttributesClassName",
 ];
 
-/// The annotation of a PVC that has had its volume.
+/// The annotation of a PVC that is bound, or was bound before.
 pub(in crate::execute::effects) const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
 
 /// The annotation of a PV that lets its controller clear the reference to the PVC.
@@ -110,9 +110,8 @@ impl Migration<'_> {
         relocated: &RelocatedClaim,
         old: &Pvc,
     ) -> Result<Option<String>, ClusterError> {
-        if let Some(requested) = old
-            .requested_bytes()
-            .filter(|requested| *requested > relocated.bytes)
+        if let Some(requested) = old.requested_bytes()
+            && requested > relocated.bytes
         {
             return Err(ClusterError::Conflict(format!(
                 "pvc/{} was expanded to {}, and its new volume has {}: run `undo`, then start a \
@@ -122,10 +121,12 @@ impl Migration<'_> {
                 bytes(relocated.new_bytes())
             )));
         }
+
         if let Some(found) = self.claims().find(&relocated.copy_claim_name()).await? {
             self.require_owned(&found, &format!("pvc/{}", relocated.copy_claim_name()))?;
             return Ok(provisioning_status(&found));
         }
+
         // Provisioners and admission policies may depend on the labels and annotations.
         let mut claim = new_claim(relocated, old, None);
         claim["metadata"]["name"] = json!(relocated.copy_claim_name());
@@ -137,7 +138,8 @@ impl Migration<'_> {
                 .await?;
             claim["spec"]["volumeName"] = json!(volume.name());
         }
-        self.claims().create(&claim).await.map(|_| None)
+        self.claims().create(&claim).await?;
+        Ok(None)
     }
 
     /// Protects the new volume from deletion, records on it which PVC it is for, and returns it.
@@ -163,6 +165,7 @@ impl Migration<'_> {
                 relocated.copy_claim_name()
             )));
         }
+
         let manifest = new_claim(relocated, old, Some(name)).to_string();
         let policy = volume.reclaim_policy();
         let is_known = volume.label(HELPER_LABEL) == Some(&self.run.0);
@@ -172,6 +175,7 @@ impl Migration<'_> {
         {
             return Ok(volume);
         }
+
         let mut patch = json!({
             "metadata": {
                 "labels": {HELPER_LABEL: self.run},
@@ -234,6 +238,7 @@ impl Migration<'_> {
 
     /// Pre-binds a PV to a PVC that will be created, in one patch: the PV is never available to
     /// other PVCs.
+    /// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#reserving-a-persistentvolume>
     pub(super) async fn bind_to_claim(&self, volume: &Pv, claim: &str) -> Result<(), ClusterError> {
         if volume.is_reserved()
             && volume
@@ -273,17 +278,18 @@ impl Migration<'_> {
     ) -> Result<(), ClusterError> {
         let labels = &desired.metadata.labels;
         let annotations = &desired.metadata.annotations;
-        if labels
+        let has_labels = labels
             .iter()
             .flatten()
-            .all(|(key, value)| claim.label(key) == Some(value))
-            && annotations
-                .iter()
-                .flatten()
-                .all(|(key, value)| claim.annotation(key) == Some(value))
-        {
+            .all(|(key, value)| claim.label(key) == Some(value));
+        let has_annotations = annotations
+            .iter()
+            .flatten()
+            .all(|(key, value)| claim.annotation(key) == Some(value));
+        if has_labels && has_annotations {
             return Ok(());
         }
+
         let patch = json!({"metadata": {"labels": labels, "annotations": annotations}});
         self.claims().patch_unchanged(claim, patch).await.map(drop)
     }
@@ -316,13 +322,13 @@ pub(super) fn has_provisioner(volume: &Pv) -> bool {
 fn provisioning_status(claim: &Pvc) -> Option<String> {
     let node = claim.annotation(SELECTED_NODE)?;
     let provisioner = claim.annotation(PROVISIONER)?;
-    let is_pending = claim.phase() == "Pending";
-    is_pending.then(|| {
-        format!(
-            "{provisioner} is provisioning the volume of pvc/{} on {node}",
-            claim.name()
-        )
-    })
+    if claim.phase() != "Pending" {
+        return None;
+    }
+    Some(format!(
+        "{provisioner} is provisioning the volume of pvc/{} on {node}",
+        claim.name()
+    ))
 }
 
 /// The manifest of a PVC for the new volume.
@@ -355,8 +361,12 @@ pub(in crate::execute::effects) fn replacement_claim(old: &Pvc, volume: Option<&
         !BINDING_ANNOTATIONS.contains(&key.as_str())
             && key != "kubectl.kubernetes.io/last-applied-configuration"
     });
+
     let mut spec = pick(&old.json()["spec"], CLAIM_FIELDS);
-    spec.extend(volume.map(|name| ("volumeName".to_owned(), json!(name))));
+    if let Some(name) = volume {
+        spec.insert("volumeName".to_owned(), json!(name));
+    }
+
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",

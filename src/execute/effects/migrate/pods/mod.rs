@@ -22,6 +22,7 @@ pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
 
 /// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security
 /// Standard `baseline` allows all of them.
+/// <https://kubernetes.io/docs/concepts/security/pod-security-standards/#baseline>
 const CAPABILITIES: &[&str] = &[
     "CHOWN",
     "DAC_OVERRIDE",
@@ -123,14 +124,20 @@ impl Blueprint<'_> {
         if let Relabelling::ToLevel(level) = &self.relabelling {
             pod_context["seLinuxOptions"] = json!({"level": level});
         }
+
+        let image = match &relocation.image {
+            Some(image) => json!(image),
+            None => database["image"].clone(),
+        };
         let idle = json!({
             "name": relocation.container,
-            "image": relocation.image.as_ref().map_or_else(|| database["image"].clone(), |image| json!(image)),
+            "image": image,
             "imagePullPolicy": database.get("imagePullPolicy"),
             "command": IDLE,
             "stdin": true,
             "securityContext": context,
         });
+
         let mut spec = match side {
             Side::Reader => self.reader_spec(idle)?,
             Side::Writer => self.writer_spec(&idle)?,
@@ -146,6 +153,7 @@ impl Blueprint<'_> {
         spec["automountServiceAccountToken"] = json!(false);
         spec["enableServiceLinks"] = json!(false);
         spec["terminationGracePeriodSeconds"] = json!(1);
+
         Ok(json!({
             "apiVersion": "v1",
             "kind": "Pod",
@@ -181,23 +189,29 @@ impl Blueprint<'_> {
 
     /// The volumes of a pod, and their mounts.
     fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
-        let claims = self.relocation.claims.iter().filter(|_| side != Side::Gate).map(|one| {
-            let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
+        let mut volumes = Vec::new();
+        let mut mounts = Vec::new();
+        for relocated in &self.relocation.claims {
+            let claim = match side {
+                Side::Reader => relocated.claim.name.clone(),
+                Side::Writer => relocated.copy_claim_name(),
+                Side::Gate => continue,
+            };
             let source = json!({
                 "claimName": claim,
                 "readOnly": self.relabelling == Relabelling::Forbidden,
             });
-            let path = format!("{VOLUMES_DIR}/{}", one.template);
-            (
-                json!({"name": one.template, "persistentVolumeClaim": source}),
-                json!({"name": one.template, "mountPath": path, "readOnly": side == Side::Reader}),
-            )
-        });
-        let work = (
-            json!({"name": "kubectl-stateful", "emptyDir": {}}),
-            json!({"name": "kubectl-stateful", "mountPath": WORK_DIR}),
-        );
-        claims.chain([work]).unzip()
+            volumes.push(json!({"name": relocated.template, "persistentVolumeClaim": source}));
+            mounts.push(json!({
+                "name": relocated.template,
+                "mountPath": format!("{VOLUMES_DIR}/{}", relocated.template),
+                "readOnly": side == Side::Reader,
+            }));
+        }
+
+        volumes.push(json!({"name": "kubectl-stateful", "emptyDir": {}}));
+        mounts.push(json!({"name": "kubectl-stateful", "mountPath": WORK_DIR}));
+        (volumes, mounts)
     }
 
     /// With a memory limit, reading the volume evicts only the reader's own page cache, not that of
@@ -206,13 +220,14 @@ impl Blueprint<'_> {
         let database =
             pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
         let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
+
         // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
         let needed = (1 << 30)
             + self
                 .relocation
                 .claims
                 .iter()
-                .map(|one| one.bytes >> 11)
+                .map(|relocated| relocated.bytes >> 11)
                 .max()
                 .unwrap_or_default();
         let memory = database["resources"]["limits"]["memory"]
@@ -220,6 +235,7 @@ impl Blueprint<'_> {
             .and_then(parse_bytes)
             .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
         limits.insert("memory".to_owned(), json!(memory.to_string()));
+
         container["resources"] = json!({
             "requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()},
             "limits": limits,
@@ -257,6 +273,7 @@ impl Blueprint<'_> {
             .collect();
         pin_to_node(&mut spec, &self.relocation.target.node.name);
         ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
+
         // The member itself holds its capacity on this node.
         if self.relocation.is_in_place() {
             spec.retain(|field, _| {
@@ -265,6 +282,7 @@ impl Blueprint<'_> {
             spec.extend(self.reader_spec(idle.clone())?.remove_entry("containers"));
             return Ok(spec);
         }
+
         let stand_in = |original: &Value| {
             let ports = elements(&original["ports"])
                 .filter(|port| self.member.is_some() && port["hostPort"].as_u64() > Some(0));
@@ -284,15 +302,17 @@ impl Blueprint<'_> {
         let needs_capacity = |container: &Value| {
             container["resources"] != json!({}) || container["ports"] != json!([])
         };
+
         let database = pod_template::container(member, self.relocation.container.as_str())?;
-        let (sidecars, init): (Vec<_>, Vec<_>) =
-            elements(&member["initContainers"]).partition(|one| one["restartPolicy"] == "Always");
+        let (sidecars, init): (Vec<_>, Vec<_>) = elements(&member["initContainers"])
+            .partition(|container| container["restartPolicy"] == "Always");
         let others = elements(&member["containers"])
-            .filter(|one| one["name"] != database["name"])
+            .filter(|container| container["name"] != database["name"])
             .chain(sidecars);
         let containers =
             std::iter::once(stand_in(database)).chain(others.map(stand_in).filter(needs_capacity));
         spec.insert("containers".to_owned(), containers.collect());
+
         let exits = |mut container: Value| {
             container["command"] = json!(["sh", "-c", ":"]);
             container
@@ -309,7 +329,8 @@ impl Blueprint<'_> {
     }
 }
 
-/// The member still runs while the writer is scheduled, and must not keep it out of its own zone.
+/// Exempts the member from the writer's anti-affinity. The member still runs while the writer is
+/// scheduled, and would keep the writer out of its zone.
 fn ignore_in_anti_affinity(spec: &mut Map<String, Value>, member: &str) {
     let path = "/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
     let terms = spec
@@ -330,6 +351,7 @@ fn ignore_in_anti_affinity(spec: &mut Map<String, Value>, member: &str) {
 
 /// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would
 /// not do: no volume is provisioned for a pod that bypasses the scheduler.
+/// <https://kubernetes.io/docs/concepts/storage/storage-classes/#volume-binding-mode>
 fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
     let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
@@ -354,28 +376,29 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
 /// The security contexts of pod and container: root with the capabilities for copying, or the user
 /// of the member if the template requires `runAsNonRoot`. The reader has no `fsGroup`, because the
 /// kubelet would change the group of all files under the running member.
+/// <https://kubernetes.io/docs/tasks/configure-pod-container/security-context/>
 fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
     let mut pod = security_context(template);
     let mut container = security_context(database);
     let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
     let as_member = requires_non_root(&pod) || requires_non_root(&container);
-    if let Some(fields) = pod
-        .as_object_mut()
-        .filter(|_| side == Side::Reader || !as_member)
+
+    if (side == Side::Reader || !as_member)
+        && let Some(fields) = pod.as_object_mut()
     {
         let group = fields.remove("fsGroup");
         fields.remove("fsGroupChangePolicy");
         // Without root, the files of the member are readable through this group.
-        if let Some(group) = group.filter(|_| as_member) {
+        if as_member && let Some(group) = group {
             let groups = fields
                 .entry("supplementalGroups")
                 .or_insert_with(|| json!([]));
-            groups
-                .as_array_mut()
-                .into_iter()
-                .for_each(|groups| groups.push(group.clone()));
+            if let Some(groups) = groups.as_array_mut() {
+                groups.push(group);
+            }
         }
     }
+
     if !as_member {
         for field in ["runAsUser", "runAsGroup"] {
             container[field] = json!(0);
