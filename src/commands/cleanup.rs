@@ -91,6 +91,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let now = (context.now)();
         let situation = input.situation(&snapshot, &criteria)?;
+
         // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
         let found = journals
             .runs()
@@ -107,12 +108,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
                         .hint("only if the running members have all data"),
                 )
             });
+
         let accepted = accept(&request.overrides, lost_sources)?;
         let mut plan = planner::cleanup(&situation, &request, run_id(now), now)
             .map_err(|refusal| change.refusal_failure(&refusal))?;
         plan.accepted.extend(accepted);
         Ok(plan)
     };
+
     if Box::pin(build_plan()).await?.phases.is_empty() {
         context.nothing_to_do(&format!(
             "{word} has no old volume and no taint: nothing to do"
@@ -122,8 +125,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     Box::pin(change.plan_and_run(workload, build_plan)).await
 }
 
-/// Replaces the failure for a `missing` StatefulSet if its runs have left something. A journal
-/// needs its StatefulSet, so no plan can remove that.
+/// Replaces the failure for a `missing` StatefulSet if its runs have left objects. No plan can
+/// remove them, because a journal needs its StatefulSet.
 async fn with_leftovers(
     missing: Failure,
     name: &WorkloadName,
@@ -166,20 +169,22 @@ async fn leftovers(
         belongs_to(name, set.as_str())
             && !existing.iter().any(|other| belongs_to(name, other.name()))
     };
+
     let mut found = Vec::new();
     let taint_value = relocation_taint_value(namespace, set.as_str());
     for node in cluster.cluster_scoped::<Node>().list().await? {
-        let own = node.taints().iter().filter(|one| {
-            one.key.starts_with(RELOCATION_TAINT) && one.value.as_ref() == Some(&taint_value)
+        let own = node.taints().iter().filter(|taint| {
+            taint.key.starts_with(RELOCATION_TAINT) && taint.value.as_ref() == Some(&taint_value)
         });
         let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS.map(|key| node.label(key));
         let is_out_of_service =
             of_namespace == Some(namespace.as_str()) && of_pod.is_some_and(is_of_member);
         let name = node.name();
-        for key in own
-            .map(|taint| taint.key.as_str())
-            .chain(is_out_of_service.then_some(OUT_OF_SERVICE_TAINT))
-        {
+        let mut keys: Vec<&str> = own.map(|taint| taint.key.as_str()).collect();
+        if is_out_of_service {
+            keys.push(OUT_OF_SERVICE_TAINT);
+        }
+        for key in keys {
             let uncordon = if node.is_cordoned() {
                 format!(" && {}", kubectl("uncordon {}", &[&name]))
             } else {
@@ -191,6 +196,7 @@ async fn leftovers(
             ));
         }
     }
+
     let claims = cluster
         .namespaced::<PersistentVolumeClaim>(namespace)
         .list()
@@ -204,16 +210,15 @@ async fn leftovers(
             kubectl("delete pvc {} -n {}", &[&claim.name(), namespace])
         ));
     }
+
     for volume in cluster.cluster_scoped::<PersistentVolume>().list().await? {
         let is_kept = [RETAINED_LABEL, FENCE_LABEL, HELPER_LABEL]
             .iter()
             .any(|key| volume.label(key).is_some());
-        let claim = volume
-            .claim_ref()
-            .filter(|claim| claim.namespace.as_deref() == Some(namespace.as_str()));
-        if let Some(claim) = claim
-            .and_then(|claim| claim.name.as_deref())
-            .filter(|claim| is_of_member(claim))
+        if let Some(reference) = volume.claim_ref()
+            && reference.namespace.as_deref() == Some(namespace.as_str())
+            && let Some(claim) = reference.name.as_deref()
+            && is_of_member(claim)
             && is_kept
             && volume.phase() == "Released"
         {

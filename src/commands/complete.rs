@@ -44,6 +44,7 @@ pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
         .chain([current.clone()])
         .collect();
     let candidates = complete(&mut command, line, index, None).unwrap_or_default();
+
     let mut lines = String::new();
     for candidate in candidates
         .iter()
@@ -62,6 +63,7 @@ pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
         }
         lines.push('\n');
     }
+
     let directive = if wants_files.load(Ordering::Relaxed) && lines.is_empty() {
         FILES
     } else {
@@ -164,14 +166,10 @@ impl TypedWords {
         let mut connect = ConnectArgs::from_arg_matches(inner).unwrap_or_default();
         connect.prompts = Prompts::Never;
         let strings = |id: &str| -> Vec<String> {
-            inner
-                .try_get_many::<String>(id)
-                .ok()
-                .flatten()
-                .into_iter()
-                .flatten()
-                .cloned()
-                .collect()
+            match inner.try_get_many::<String>(id) {
+                Ok(Some(values)) => values.cloned().collect(),
+                Ok(None) | Err(_) => Vec::new(),
+            }
         };
         Self {
             connect,
@@ -195,6 +193,7 @@ impl TypedWords {
             }
             _ => String::new(),
         };
+
         let typed = self.clone();
         let word = current.clone();
         let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind, &word))
@@ -218,12 +217,12 @@ impl TypedWords {
             (_, None) => {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()
-                    .build()
-                    .ok();
+                    .build();
+                let Ok(runtime) = runtime else {
+                    return Vec::new();
+                };
                 runtime
-                    .and_then(|runtime| {
-                        runtime.block_on(self.names_from_cluster(name_kind, current))
-                    })
+                    .block_on(self.names_from_cluster(name_kind, current))
                     .unwrap_or_default()
             }
         }
@@ -290,7 +289,8 @@ impl TypedWords {
         Some(snapshot.workloads)
     }
 
-    /// Includes the members whose pod is missing: those are the ones to rebuild.
+    /// The names of the members. Members without a pod are included, because `rebuild` is often
+    /// used for them.
     async fn members(&self, cluster: &Cluster) -> Option<Vec<String>> {
         let sets = self.statefulsets(cluster).await?;
         Some(
@@ -302,11 +302,14 @@ impl TypedWords {
 
     /// Names from the file of `--from`. Standard input cannot be read during completion.
     fn names_from_file(&self, path: &str, name_kind: NameKind) -> Vec<String> {
-        let contents = (path != "-")
-            .then(|| archive::read(path, std::io::empty(), jiff::Timestamp::UNIX_EPOCH));
-        let Some(Ok(contents)) = contents else {
+        if path == "-" {
+            return Vec::new();
+        }
+        let Ok(contents) = archive::read(path, std::io::empty(), jiff::Timestamp::UNIX_EPOCH)
+        else {
             return Vec::new();
         };
+
         let scope = self.namespaces.widest_scope();
         let sets = contents.snapshot.workloads.into_iter();
         let mut names: Vec<String> = match name_kind {

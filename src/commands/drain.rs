@@ -110,7 +110,7 @@ pub(super) async fn drain(
     let place = format!("in {}", change.cluster.display());
     let draw = |detail, screen: &_| view::outline(&outline, detail, screen);
     let Some(consent) = change
-        .confirm_runs((&outline, &plans), draw, &question, &place)
+        .confirm_runs(&outline, &plans, draw, &question, &place)
         .await?
     else {
         return require_none(&blocked, settings);
@@ -132,7 +132,7 @@ pub(super) async fn drain(
         ))
     })?;
 
-    // Until the cordon, other pods may have been scheduled there.
+    // Other pods may have been scheduled on the node before it was cordoned.
     require_none(&command.remaining().await?, settings).map_err(|failure| {
         let again = format!(
             "when they can leave, run `{}` again",
@@ -142,8 +142,9 @@ pub(super) async fn drain(
             .databases
             .iter()
             .flat_map(|database| &database.members);
-        let has_stopped = members
-            .any(|one| matches!(one.way, Way::Stop | Way::Stopped) && one.objections.is_empty());
+        let has_stopped = members.any(|member| {
+            matches!(member.way, Way::Stop | Way::Stopped) && member.objections.is_empty()
+        });
         let start = format!(
             "or start the stopped members with `{}`",
             kubectl("uncordon {}", &[node])
@@ -243,7 +244,7 @@ impl DrainCommand<'_> {
         let mut found = Vec::new();
         for sets in snapshot
             .workloads
-            .chunk_by(|one, other| one.meta.namespace == other.meta.namespace)
+            .chunk_by(|left, right| left.meta.namespace == right.meta.namespace)
         {
             let references: Vec<WorkloadRef> = sets.iter().map(WorkloadRef::of).collect();
             match list_runs(change.cluster, &references, namespace.as_ref(), location).await {
@@ -253,26 +254,32 @@ impl DrainCommand<'_> {
                 Err(error) => return Err(journal_failure(&error)),
             }
         }
+
         for (set, runs) in found {
             let Some(stored) = runs.unfinished() else {
                 continue;
             };
-            let is_own = |run: &&plan::Run| {
-                run.plan
-                    .drain()
-                    .is_some_and(|drain| drain.node == self.settings.node)
-            };
-            let Some(run) = stored.run.as_ref().ok().filter(is_own) else {
+            let Ok(run) = &stored.run else {
                 continue;
             };
+            let drains_this_node = run
+                .plan
+                .drain()
+                .is_some_and(|drain| drain.node == self.settings.node);
+            if !drains_this_node {
+                continue;
+            }
+
             let mut journals = self.migrations.journals(set).await;
             journals.switch_to(&run.plan);
             journals.location = stored.location;
-            // Otherwise the outline names the run as the reason why its members stay.
+            // A run that is not resumed here appears in the outline, as the reason why its members
+            // stay.
             if change.applies_changes() && change.require_named(run, false, &journals).is_ok() {
                 Box::pin(change.resume(
                     run,
-                    (&self.migrations.request.overrides, None),
+                    &self.migrations.request.overrides,
+                    None,
                     &journals,
                     self.interrupt,
                 ))
@@ -324,11 +331,15 @@ impl DrainCommand<'_> {
         let request = self.request(request.overrides.clone());
         let snapshot = input.read(change.context, change.cluster, criteria).await?;
         let mut members = departures(&input.any_situation(&snapshot, criteria)?, &request);
+
         let mut plans = Vec::new();
         let mut journals = self.migrations.journals(set).await;
         journals.include(snapshot.workloads.iter().map(WorkloadRef::of));
         let unfinished = change.ensure_no_unfinished_run(&journals, None).await.err();
-        for departure in members.iter_mut().filter(|one| one.way != Way::Stopped) {
+        for departure in members
+            .iter_mut()
+            .filter(|member| member.way != Way::Stopped)
+        {
             let planned = match &unfinished {
                 Some(failure) => Err(failure.clone()),
                 None if departure.objections.is_empty() => {
@@ -346,6 +357,7 @@ impl DrainCommand<'_> {
                 Err(failure) => return Err(failure),
             }
         }
+
         if let Some(first) = plans.first() {
             let cordon = self.plan_cordon(&input, &snapshot)?;
             let all = plans
@@ -355,7 +367,9 @@ impl DrainCommand<'_> {
             change
                 .check_permissions(&first.clone().with_phases(all), &journals)
                 .await?;
-            plans.splice(..0, change.plan_snapshots(first).await?);
+            if let Some(snapshots) = change.plan_snapshots(first).await? {
+                plans.insert(0, snapshots);
+            }
         }
         Ok(Database {
             namespace: set.meta.namespace.clone(),
@@ -373,8 +387,8 @@ impl DrainCommand<'_> {
         }
     }
 
-    /// The plans for a member: its switchover if it needs one, and its departure as after that.
-    /// Only the first one may run.
+    /// The plans for a member: its switchover if it needs one, and its departure. Only the first
+    /// plan may run: a second one is a preview that assumes the switchover.
     async fn plans(
         &self,
         input: &PlanInput,
@@ -391,6 +405,7 @@ impl DrainCommand<'_> {
             name: situation.set_of(pod.as_str()).name(),
             ..input.clone()
         };
+
         let mut plans = Vec::new();
         if let Some(switchover) = &departure.switchover {
             let promote = request.switchover(pod);
@@ -405,6 +420,7 @@ impl DrainCommand<'_> {
                 .await?,
             );
         }
+
         if departure.way == Way::Migrate {
             let overrides = request.overrides.clone();
             let is_demoted_first = departure.switchover.is_some();
@@ -413,14 +429,11 @@ impl DrainCommand<'_> {
                 is_demoted_first,
                 ..self.migrations.request.clone()
             };
-            plans.push(
-                Member {
-                    request,
-                    ..self.migrations.member(input, pod)
-                }
-                .plan(snapshot)
-                .await?,
-            );
+            let member = Member {
+                request,
+                ..self.migrations.member(input, pod)
+            };
+            plans.push(member.plan(snapshot).await?);
         } else {
             let now = (change.context.now)();
             plans.extend(planner::evict(&situation, departure, (run_id(now), now)));
@@ -473,6 +486,8 @@ impl DrainCommand<'_> {
                 break;
             }
         }
+
+        // The last failure is returned, and the others are printed here.
         failures.dedup();
         let last = failures.pop();
         for Failure {
@@ -488,11 +503,13 @@ impl DrainCommand<'_> {
                 change.context.ui.hint(hint);
             }
         }
-        let interrupted = self
-            .interrupt
-            .is_requested()
-            .then(|| Failure::new(FailureKind::Interrupted, "interrupted"));
-        last.or(interrupted).map_or(Ok(()), Err)
+        if let Some(failure) = last {
+            return Err(failure);
+        }
+        if self.interrupt.is_requested() {
+            return Err(Failure::new(FailureKind::Interrupted, "interrupted"));
+        }
+        Ok(())
     }
 
     /// The members that still have a pod on the node, or their data if that must leave: "db-0 in
@@ -535,14 +552,10 @@ fn objections_of(failure: Failure) -> Vec<Objection> {
     }
     let objection = Rule::Condition.permanent(failure.cause.map_or(failure.message, String::from));
     let objection = objection.limit("each run of a drain must be able to start");
-    vec![
-        failure
-            .hints
-            .into_iter()
-            .next()
-            .into_iter()
-            .fold(objection, Objection::hint),
-    ]
+    match failure.hints.into_iter().next() {
+        Some(hint) => vec![objection.hint(hint)],
+        None => vec![objection],
+    }
 }
 
 /// All databases finish a stage before the next one begins.
@@ -618,25 +631,30 @@ impl<'a> Confirmed<'a> {
         } else if !self.shown.iter().any(|shown| self.is_due(shown)) {
             return Ok(None);
         }
+
         let snapshot = input.read(change.context, change.cluster, criteria).await?;
         let situation = input.situation(&snapshot, criteria)?;
         let mut members = departures(&situation, &self.request);
-        members.retain(|one| match self.stage {
-            Stage::Switchovers => one.switchover.is_some() || !one.objections.is_empty(),
-            Stage::Cordon | Stage::Evictions => one.way != Way::Stopped,
+        members.retain(|member| match self.stage {
+            Stage::Switchovers => member.switchover.is_some() || !member.objections.is_empty(),
+            Stage::Cordon | Stage::Evictions => member.way != Way::Stopped,
         });
-        members.sort_by_key(|one| !one.objections.is_empty());
+        members.sort_by_key(|member| !member.objections.is_empty());
         let Some(next) = members.first() else {
             return Ok(None);
         };
-        if self.stage == Stage::Cordon
-            || matches!(next.way, Way::Stop | Way::Move) && self.stage == Stage::Evictions
-        {
-            let cordon = command.plan_cordon(&input, &snapshot)?;
-            if cordon.is_some() || self.stage == Stage::Cordon {
-                return Ok(cordon);
-            }
+
+        if self.stage == Stage::Cordon {
+            return command.plan_cordon(&input, &snapshot);
         }
+        // An evicted pod would return to a node that is not cordoned.
+        if self.stage == Stage::Evictions
+            && matches!(next.way, Way::Stop | Way::Move)
+            && let Some(cordon) = command.plan_cordon(&input, &snapshot)?
+        {
+            return Ok(Some(cordon));
+        }
+
         if !next.objections.is_empty() {
             let operation = format!("{}, {}", situation.display(), next.member);
             return Err(change.refusal_failure(&Refusal {
@@ -644,12 +662,8 @@ impl<'a> Confirmed<'a> {
                 objections: next.objections.clone(),
             }));
         }
-        Ok(
-            Box::pin(command.plans(&input, &snapshot, next, &self.request))
-                .await?
-                .into_iter()
-                .next(),
-        )
+        let plans = Box::pin(command.plans(&input, &snapshot, next, &self.request)).await?;
+        Ok(plans.into_iter().next())
     }
 }
 
@@ -657,7 +671,8 @@ impl<'a> Confirmed<'a> {
 /// so may the member after an exchange.
 fn is_covered_by(plan: &Plan, shown: &Plan) -> bool {
     let is_same_kind = match (&plan.goal, &shown.goal) {
-        (Goal::Evict { moves, .. }, Goal::Evict { moves: planned, .. }) => moves >= planned,
+        // A member that was to stop may move instead, but not the reverse.
+        (Goal::Evict { moves, .. }, Goal::Evict { moves: planned, .. }) => *moves || !planned,
         (goal, planned) => std::mem::discriminant(goal) == std::mem::discriminant(planned),
     };
     is_same_kind
@@ -670,13 +685,10 @@ fn is_covered_by(plan: &Plan, shown: &Plan) -> bool {
 
 impl Runs for Confirmed<'_> {
     async fn next(&mut self, _: &mut Journals<'_>, interrupt: &Interrupt) -> Result<Next, Failure> {
-        let snapshots = self
-            .shown
-            .first()
-            .filter(|plan| plan.goal == Goal::Snapshot)
-            .cloned();
-        let planned = if snapshots.is_some() {
-            Ok(snapshots)
+        let planned = if let Some(first) = self.shown.first()
+            && first.goal == Goal::Snapshot
+        {
+            Ok(Some(first.clone()))
         } else {
             unless_interrupted(interrupt, self.plan()).await
         };
@@ -692,6 +704,7 @@ impl Runs for Confirmed<'_> {
             }
             Err(failure) => return Err(failure),
         };
+
         if !matches!(plan.goal, Goal::Cordon { .. }) {
             let Some(position) = self
                 .shown
@@ -706,6 +719,7 @@ impl Runs for Confirmed<'_> {
             };
             self.shown.remove(position);
         }
+
         let part_of = Some(Sequence::Drain(self.command.settings.clone()));
         Ok(Next::Run(Box::new(
             Plan { part_of, ..plan }.approve(self.consent),

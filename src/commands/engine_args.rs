@@ -40,7 +40,10 @@ impl EngineArgs {
 
     /// The timeout of queries between steps, if it is longer than the default.
     pub(super) fn probe_timeout(&self) -> Option<Timeout> {
-        (self.probe_timeout > PROBE_TIMEOUT).then(|| Timeout::seconds(self.probe_timeout.as_secs()))
+        if self.probe_timeout <= PROBE_TIMEOUT {
+            return None;
+        }
+        Some(Timeout::seconds(self.probe_timeout.as_secs()))
     }
 
     /// The criteria of the analysis.

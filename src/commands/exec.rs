@@ -65,18 +65,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let situation = input.any_situation(&snapshot, &criteria)?;
     let namespace = situation.namespace();
 
-    let choose = if args.replica {
-        session::replica
-    } else {
-        session::primary
+    let chosen = match named {
+        Some(pod) => Ok(pod),
+        None if args.replica => session::replica(&situation),
+        None => session::primary(&situation),
     };
-    let pod = named
-        .map_or_else(|| choose(&situation), Ok)
-        .map_err(|why| {
-            let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
-            Failure::new(FailureKind::Refused, why)
-                .hint(format!("pass a pod instead; `{status}` lists them"))
-        })?;
+    let pod = chosen.map_err(|why| {
+        let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
+        Failure::new(FailureKind::Refused, why)
+            .hint(format!("pass a pod instead; `{status}` lists them"))
+    })?;
     let Session {
         role,
         container,
@@ -98,9 +96,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     ));
 
     let mut command = Command::new("kubectl");
-    command
-        .args(["exec", "--stdin"])
-        .args(context.ui.is_interactive().then_some("--tty"));
+    command.args(["exec", "--stdin"]);
+    if context.ui.is_interactive() {
+        command.arg("--tty");
+    }
     command.args(context.connect.kubectl_flags());
     command.args([
         format!("--namespace={namespace}"),

@@ -82,6 +82,7 @@ impl Context {
 /// The user and process that run this command: `alice@laptop pid 4242`.
 pub(super) async fn current_author(cluster: &Cluster) -> String {
     // API servers before 1.28 do not return the name of the user.
+    // <https://kubernetes.io/docs/reference/access-authn-authz/authentication/#self-subject-review>
     let local = || {
         ["USER", "USERNAME"]
             .iter()
@@ -142,7 +143,7 @@ pub(super) fn with_recovery_hints(
     let failure = failure
         .hint(resume_hint(workload, location))
         .hint(alternative);
-    // The cause may be permanent.
+    // If the run has stopped again after a `resume`, the cause may be permanent.
     let was_resumed = run.is_some_and(|run| {
         run.entries
             .iter()

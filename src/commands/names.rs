@@ -11,7 +11,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{PodName, Workload, WorkloadName};
 use crate::phrase;
 
-/// The databases that a name stands for if none has it, and whether it is that of a member.
+/// Resolves a name that no database has: as a member, which is returned with its StatefulSet, or
+/// else as a Helm release.
 pub(super) fn other_meanings(
     sets: &[Workload],
     name: &WorkloadName,
@@ -77,21 +78,23 @@ async fn find(
     cluster: &Cluster,
 ) -> Result<(Vec<WorkloadName>, Option<PodName>), Failure> {
     let is_pod = word.starts_with("pod/");
-    if KINDS.contains(&word) || word.contains('/') && !is_pod {
+    if KINDS.contains(&word) || (word.contains('/') && !is_pod) {
         return Ok((vec![name], None));
     }
+
     let scope = context.one_namespace(cluster)?;
     let sets = read_statefulsets(cluster, &scope).await?.workloads;
     let (names, member) = other_meanings(&sets, &name);
     if is_pod {
-        let unknown = || {
-            Failure::new(
+        if member.is_none() {
+            return Err(Failure::new(
                 FailureKind::Usage,
                 format!("{word} is not a pod of a StatefulSet"),
-            )
-        };
-        return Ok((names, Some(member.ok_or_else(unknown)?)));
+            ));
+        }
+        return Ok((names, member));
     }
+
     // A StatefulSet keeps its name while a run recreates it.
     let is_literal = names.is_empty()
         || sets.iter().any(|set| set.is_called(&name))
@@ -122,19 +125,20 @@ pub(super) async fn look_elsewhere(
             .detail(&format!("other namespaces are unknown ({why})"))
     });
     let sets = all.unwrap_or_default().workloads;
+
     let own = context.namespaces.scope(cluster);
     let is_meant = |set: &&Workload| {
         !own.covers(&set.meta.namespace)
             && (set.is_called(name)
                 || !other_meanings(std::slice::from_ref(set), name).0.is_empty())
     };
-    match &sets
+    let namespaces = sets
         .iter()
         .filter(is_meant)
         .map(|set| &set.meta.namespace)
         .unique()
-        .collect_vec()[..]
-    {
+        .collect_vec();
+    match namespaces.as_slice() {
         [] => missing,
         [one] => missing.hint(format!("{name} is in namespace {one}: pass `-n {one}`")),
         several => missing.hint(format!(

@@ -10,14 +10,28 @@ use crate::model::{Namespace, WorkloadName};
 #[derive(Clone, Debug, Default, Args)]
 pub struct NamespaceArgs {
     /// Namespace of the StatefulSets [default: the namespace of the current context]
-    #[arg(long, short, global = true, value_name = "NAME", conflicts_with = "all_namespaces", value_parser = parse_namespace)]
+    #[arg(
+        long,
+        short,
+        global = true,
+        value_name = "NAME",
+        conflicts_with = "all_namespaces",
+        value_parser = parse_namespace
+    )]
     pub namespace: Option<String>,
     /// Select all namespaces (`status`, `report` and `drain` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
     /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot
     /// write; all users must pass the same one
-    #[arg(long, global = true, value_name = "NAME", env = "KUBECTL_STATEFUL_JOURNAL_NAMESPACE", hide_env_values = true, value_parser = parse_namespace)]
+    #[arg(
+        long,
+        global = true,
+        value_name = "NAME",
+        env = "KUBECTL_STATEFUL_JOURNAL_NAMESPACE",
+        hide_env_values = true,
+        value_parser = parse_namespace
+    )]
     journal_namespace: Option<String>,
 }
 

@@ -120,6 +120,7 @@ impl PlanInput {
             };
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
+
         if collected
             .snapshot
             .probes
@@ -159,11 +160,12 @@ impl PlanInput {
         cluster: &Cluster,
         criteria: &Criteria,
     ) -> Result<ReadRequest, Failure> {
+        let scope = match &self.namespace {
+            Some(namespace) => Scope::One(namespace.clone()),
+            None => context.one_namespace(cluster)?,
+        };
         Ok(ReadRequest {
-            scope: self
-                .namespace
-                .clone()
-                .map_or_else(|| context.one_namespace(cluster), |own| Ok(Scope::One(own)))?,
+            scope,
             hooks: true,
             names: vec![self.name.clone()],
             labels: None,
@@ -185,9 +187,9 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        if let Some(set) = self
-            .named(snapshot)
-            .filter(|set| set.database.as_ref().is_some_and(|one| one.is_inferred))
+        if let Some(set) = self.named(snapshot)
+            && let Some(database) = &set.database
+            && database.is_inferred
         {
             return Err(inferred_database(set, &snapshot.workloads));
         }
@@ -248,8 +250,8 @@ fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
 }
 
 impl Context {
-    /// The StatefulSets that an unfinished run may have deleted. It only explains why one is
-    /// missing, so an error is only logged.
+    /// The StatefulSets that an unfinished run may have deleted. An error is only logged, because
+    /// the result only explains why a StatefulSet is missing.
     pub(super) async fn deleted_by_runs(
         &self,
         cluster: &Cluster,
@@ -301,8 +303,8 @@ pub(super) async fn find_workload(
     Ok(sets.swap_remove(0))
 }
 
-/// Finds the StatefulSets of the database that has this name, or a StatefulSet of this name. That
-/// one is the first.
+/// Finds the StatefulSets of a database, by its name or that of one of them. A StatefulSet with
+/// this name is returned first.
 pub(super) async fn find_database(
     name: &WorkloadName,
     context: &Context,
@@ -317,6 +319,7 @@ pub(super) async fn find_database(
     if !snapshot.workloads.is_empty() {
         return Ok(snapshot.workloads);
     }
+
     let deleted = context.deleted_by_runs(cluster, &scope).await;
     Err(match deleted.iter().find(|set| set.name == *name) {
         Some(set) => no_controller(set),

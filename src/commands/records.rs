@@ -85,7 +85,7 @@ impl Context {
             summary
                 .reasons
                 .iter_mut()
-                .filter_map(|one| one.fix.as_mut()),
+                .filter_map(|reason| reason.fix.as_mut()),
         ) {
             *text = self.ui.flags().add_to_text(text);
         }

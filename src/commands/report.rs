@@ -66,6 +66,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if let Some(file) = &args.file {
         allow_overwriting(file, args.yes, context)?;
     }
+
     let cluster = Cluster::connect(&context.connect).await?;
     let names = find_all(&args.names, context, &cluster).await?;
     let scope = context.namespaces.scope(&cluster);
@@ -81,6 +82,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         engine: args.probes.engine.engine,
         hooks: !args.probes.no_hooks,
     };
+
     let progress = context.ui.progress("connecting");
     let report_progress = |message: &str| progress.set(message);
     let mut collected = read_cluster(
@@ -111,6 +113,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     )
     .await?;
     drop(progress);
+
     let Collected {
         mut snapshot,
         mut objects,
@@ -130,6 +133,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             attempted: false,
         });
     }
+
     let text = archive::write(&snapshot, objects).map_err(|error| {
         Failure::new(
             FailureKind::Unexpected,
@@ -154,6 +158,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             ));
         }
     }
+
     context.ui.status(&contents);
     context.ui.status(if args.logs {
         "It may have output of containers (--logs): check it for secrets before you share it."
@@ -178,7 +183,7 @@ fn redacted_probes(
         let is_own = |output: &&ProbeOutput| {
             pods.iter()
                 .copied()
-                .chain(poolers.iter().map(|one| one.pod))
+                .chain(poolers.iter().map(|pooler| pooler.pod))
                 .any(|pod| output.pod_uid == pod.meta.uid)
         };
         let outputs = snapshot.probes.iter().filter(is_own);
@@ -291,9 +296,9 @@ fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
             true
         }
         "Pod" => snapshot.workloads.iter().any(|workload| {
-            workload.ordinal_of(text("/metadata/name")).is_some()
-                && workload.meta.namespace.as_str() == text("/metadata/namespace")
-                || text("/metadata/ownerReferences/0/uid") == workload.meta.uid.as_str()
+            let has_member_name = workload.ordinal_of(text("/metadata/name")).is_some()
+                && workload.meta.namespace.as_str() == text("/metadata/namespace");
+            has_member_name || text("/metadata/ownerReferences/0/uid") == workload.meta.uid.as_str()
         }),
         "PersistentVolume" => scope.covers(&text("/spec/claimRef/namespace").into()),
         "VolumeAttachment" => {

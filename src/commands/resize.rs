@@ -32,7 +32,12 @@ pub struct Args {
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New size of the volumes, for example 200Gi
-    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, required_unless_present_any = ["cpu", "memory"])]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        value_parser = parse_volume_size,
+        required_unless_present_any = ["cpu", "memory"]
+    )]
     size: Option<u64>,
     #[command(flatten)]
     template: TemplateArgs,
@@ -40,10 +45,20 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     restart_after: Option<Duration>,
     /// New CPU of the database container; without LIMIT, a limit that equals the request follows it
-    #[arg(long, value_name = "REQUEST[:LIMIT]", value_parser = |text: &str| parse_amounts(text, 0.001), conflicts_with_all = VOLUME_FLAGS)]
+    #[arg(
+        long,
+        value_name = "REQUEST[:LIMIT]",
+        value_parser = |text: &str| parse_amounts(text, 0.001),
+        conflicts_with_all = VOLUME_FLAGS
+    )]
     cpu: Option<Amounts>,
     /// New memory of the database container, like --cpu
-    #[arg(long, value_name = "REQUEST[:LIMIT]", value_parser = |text: &str| parse_amounts(text, 1e6), conflicts_with_all = VOLUME_FLAGS)]
+    #[arg(
+        long,
+        value_name = "REQUEST[:LIMIT]",
+        value_parser = |text: &str| parse_amounts(text, 1e6),
+        conflicts_with_all = VOLUME_FLAGS
+    )]
     memory: Option<Amounts>,
     #[command(flatten)]
     allow: super::AllowArgs,
@@ -108,7 +123,7 @@ impl TemplateArgs {
     }
 }
 
-/// Reads a size in bytes. A tiny one has lost its unit.
+/// Reads a size in bytes. A size below 1 MiB is refused, because its unit was probably forgotten.
 pub(super) fn parse_volume_size(text: &str) -> Result<u64, &'static str> {
     let bytes = super::status::parse_size(text).ok().map(|size| size.0);
     bytes
@@ -120,14 +135,17 @@ pub(super) fn parse_volume_size(text: &str) -> Result<u64, &'static str> {
 type Amounts = (String, Option<String>);
 
 fn parse_amounts(text: &str, minimum: f64) -> Result<Amounts, &'static str> {
-    let (request, limit) = text
-        .split_once(':')
-        .map_or((text, None), |(request, limit)| (request, Some(limit)));
+    let (request, limit) = match text.split_once(':') {
+        Some((request, limit)) => (request, Some(limit)),
+        None => (text, None),
+    };
     let is_valid =
         |text| parse_quantity(text).is_some_and(|amount| amount.is_finite() && amount >= minimum);
-    let amounts = (is_valid(request) && limit.is_none_or(is_valid))
-        .then(|| (request.to_owned(), limit.map(str::to_owned)));
-    amounts.ok_or("write CPU as 4, 500m or 2:4, and memory as 16Gi or 8Gi:16Gi")
+    if is_valid(request) && limit.is_none_or(is_valid) {
+        Ok((request.to_owned(), limit.map(str::to_owned)))
+    } else {
+        Err("write CPU as 4, 500m or 2:4, and memory as 16Gi or 8Gi:16Gi")
+    }
 }
 
 /// Resizes the volumes or the containers of a StatefulSet.
@@ -149,22 +167,26 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return args
             .rolling
             .change_storage(
-                (context, cluster),
+                context,
+                cluster,
                 args.allow.overrides(),
                 RestartKind::Expansion,
                 storage,
             )
             .await;
     }
+
     let mut to = Resources::default();
-    for (name, (request, limit)) in [("cpu", args.cpu), ("memory", args.memory)]
-        .into_iter()
-        .filter_map(|(name, amounts)| Some((name, amounts?)))
-    {
+    for (name, amounts) in [("cpu", args.cpu), ("memory", args.memory)] {
+        let Some((request, limit)) = amounts else {
+            continue;
+        };
         to.requests.insert(name.to_owned(), request);
-        to.limits
-            .extend(limit.map(|limit| (name.to_owned(), limit)));
+        if let Some(limit) = limit {
+            to.limits.insert(name.to_owned(), limit);
+        }
     }
+
     let RollingArgs {
         max_lag,
         step_timeout,
@@ -174,6 +196,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let input = plan.engine.plan_input(name);
     let criteria = plan.engine.criteria(max_lag.0);
     let set = WorkloadRef::of(&workload);
+
     let build_plan = async || {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let situation = input.situation(&snapshot, &criteria)?;

@@ -17,7 +17,7 @@ use crate::execute::effects::rollout;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{
-    Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, Workload, WorkloadName,
+    Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, WorkloadName,
 };
 use crate::phrase;
 use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
@@ -86,7 +86,12 @@ pub(super) struct Args {
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct RollingArgs {
     /// Maximum lag at which a replica counts as in sync, in bytes
-    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        value_parser = super::status::parse_size,
+        default_value_t = Size(DEFAULT_MAX_LAG_BYTES)
+    )]
     pub(super) max_lag: Size,
     /// Timeout of each step [default: depends on the step]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -114,16 +119,19 @@ pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure
     };
     let select = |situation: &Situation<'_>, _: &Revisions| {
         let rolling = select_pods(situation, kind, member.as_ref(), None);
-        match member.as_ref().filter(|_| rolling.pods.is_empty()) {
-            Some(member) => Err(Failure::new(
+        if let Some(member) = &member
+            && rolling.pods.is_empty()
+        {
+            return Err(Failure::new(
                 FailureKind::Usage,
                 format!("pod/{member} not found"),
-            )),
-            None => Ok(rolling),
+            ));
         }
+        Ok(rolling)
     };
     Box::pin(args.args.rolling.start(
-        (context, &cluster),
+        context,
+        &cluster,
         args.args.allow.overrides(),
         &name,
         false,
@@ -145,17 +153,19 @@ pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure
         RestartKind::Rollout
     };
     let select = |situation: &Situation<'_>, revisions: &Revisions| {
-        let revert = args
-            .to_revision
-            .as_deref()
-            .map(|word| find_revision(revisions, name, word))
-            .transpose()?;
+        let revert = match &args.to_revision {
+            Some(word) => Some(find_revision(revisions, name, word)?),
+            None => None,
+        };
         let mut rolling = select_pods(situation, kind, None, revert);
-        rolling.pods.retain(|_| !args.hold);
+        if args.hold {
+            rolling.pods.clear();
+        }
         Ok(rolling)
     };
     Box::pin(args.args.rolling.start(
-        (context, &cluster),
+        context,
+        &cluster,
         args.args.allow.overrides(),
         name,
         true,
@@ -171,7 +181,8 @@ impl RollingArgs {
     /// Changes the volumes of all members of a StatefulSet, and then its template.
     pub(super) async fn change_storage(
         &self,
-        environment: (&Context, &Cluster),
+        context: &Context,
+        cluster: &Cluster,
         overrides: Overrides,
         kind: RestartKind,
         storage: StorageChange,
@@ -183,13 +194,14 @@ impl RollingArgs {
                 ..select_pods(situation, kind, None, None)
             })
         };
-        Box::pin(self.start(environment, overrides, name, false, select)).await
+        Box::pin(self.start(context, cluster, overrides, name, false, select)).await
     }
 
     /// Reads the database, lets `select` choose the pods, and replaces them.
     async fn start(
         &self,
-        (context, cluster): (&Context, &Cluster),
+        context: &Context,
+        cluster: &Cluster,
         overrides: Overrides,
         name: &WorkloadName,
         is_rollout: bool,
@@ -198,6 +210,7 @@ impl RollingArgs {
         let change = &self.plan.change(context, cluster);
         let input = &self.plan.engine.plan_input(name);
         let criteria = &self.plan.engine.criteria(self.max_lag.0);
+
         let sets: Vec<_> = find_database(name, context, cluster)
             .await?
             .iter()
@@ -208,6 +221,7 @@ impl RollingArgs {
             .await;
         journals.include(sets.clone());
         change.ensure_no_unfinished_run(&journals, None).await?;
+
         let revisions = if is_rollout {
             read_revisions(cluster, &sets).await
         } else {
@@ -225,6 +239,7 @@ impl RollingArgs {
         )
         .await?;
         let snapshot = collected.snapshot;
+
         let situation = input.situation(&snapshot, criteria)?;
         let step_timeout = self.step_timeout.map(to_timeout);
         let mut rolling = RollingRestart {
@@ -243,6 +258,7 @@ impl RollingArgs {
                 .and_then(|run| run.plan.goal.new_primary())
                 .cloned();
         }
+
         let restart = Restart { rolling, overrides };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));
@@ -268,7 +284,8 @@ impl RollingArgs {
 /// If it is refused, stops or fails.
 pub(super) async fn resume(
     change: &Change<'_>,
-    (plan, rolling): (&Plan, &RollingRestart),
+    plan: &Plan,
+    rolling: &RollingRestart,
     further_overrides: &[Allow],
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
@@ -290,6 +307,7 @@ pub(super) async fn resume(
             format!("run {} refers to another database", plan.id),
         ));
     }
+
     let input = &PlanInput {
         name,
         ..PlanInput::of(plan)
@@ -301,39 +319,34 @@ pub(super) async fn resume(
     let words = plan
         .accepted
         .iter()
-        .filter_map(|one| one.rule.allow())
+        .filter_map(|accepted| accepted.rule.allow())
         .chain(further_overrides.iter().copied());
     let restart = Restart {
         rolling: rolling.clone(),
         overrides: Overrides::Given(words.collect()),
     };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
-    Box::pin(
-        Rolling {
-            change,
-            input,
-            criteria,
-            restart,
-        }
-        .run(snapshot, Vec::new(), journals, interrupt),
-    )
-    .await
+    let rolling = Rolling {
+        change,
+        input,
+        criteria,
+        restart,
+    };
+    Box::pin(rolling.run(snapshot, Vec::new(), journals, interrupt)).await
 }
 
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
     let mut found = Vec::new();
     for set in sets {
-        found.extend(
-            rollout::revisions(cluster, set)
-                .await?
-                .into_iter()
-                .map(|revision| (set.name.clone(), revision)),
-        );
+        for revision in rollout::revisions(cluster, set).await? {
+            found.push((set.name.clone(), revision));
+        }
     }
     Ok(found)
 }
 
-/// Finds the revision of `--to-revision`, with its StatefulSet. Numbers count for each StatefulSet.
+/// Finds the revision of `--to-revision`, with its StatefulSet. Each StatefulSet numbers its
+/// revisions separately.
 fn find_revision(
     revisions: &Revisions,
     name: &WorkloadName,
@@ -347,10 +360,10 @@ fn find_revision(
         .collect::<Vec<_>>()[..]
     {
         let images = revision.images();
-        let later = all.iter().filter(|(own, one)| {
-            own == set && one.number > revision.number && one.images() != images
+        let later = all.iter().filter(|(own, other)| {
+            own == set && other.number > revision.number && other.images() != images
         });
-        let passed = later.map(|(_, one)| one.name.clone()).collect();
+        let passed = later.map(|(_, other)| other.name.clone()).collect();
         return Ok((
             Revert {
                 set: set.clone(),
@@ -361,6 +374,7 @@ fn find_revision(
             revision.name.clone(),
         ));
     }
+
     let known: Vec<String> = own()
         .map(|(_, revision)| format!("{} ({})", revision.name, revision.number))
         .collect();
@@ -386,45 +400,42 @@ fn template_changes(
     rolling: &RollingRestart,
     revisions: &Revisions,
 ) -> Vec<(String, bool)> {
-    let pairs = |set: &Workload| {
-        let to = rolling
-            .revisions
-            .get(&set.name())
-            .filter(|_| rolling.kind.is_rollout())?;
-        let pods = snapshot.pods_of(&[set]);
-        let old = pods
-            .iter()
-            .filter_map(|pod| pod.revision())
-            .filter(|from| from != to);
-        Some(
-            old.map(|from| (from.to_owned(), to))
-                .collect::<BTreeSet<_>>(),
-        )
-    };
-    let describe = |(from, to): (String, &String)| {
-        let both = revision(revisions, &from).zip(revision(revisions, to));
-        let changes = match (both, revisions) {
-            (Some((from, to)), _) => from.changes(to),
-            (None, Err(why)) => vec![format!("the changes are unknown ({why})")],
-            (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
+    if !rolling.kind.is_rollout() {
+        return Vec::new();
+    }
+
+    let mut changes = Vec::new();
+    for set in &snapshot.workloads {
+        let Some(to) = rolling.revisions.get(&set.name()) else {
+            continue;
         };
-        let more = changes
-            .len()
-            .checked_sub(SHOWN_LINES + 1)
-            .map(|more| format!("and {} more", more + 1));
-        let shown: Vec<String> = changes.into_iter().take(SHOWN_LINES).chain(more).collect();
-        (
-            format!("from revision {from} to {to}: {}", shown.join("; ")),
-            both.is_none_or(|(from, to)| !from.starts_like(to)),
-        )
+        let pods = snapshot.pods_of(&[set]);
+        let current: BTreeSet<_> = pods.iter().filter_map(|pod| pod.revision()).collect();
+        for from in current {
+            if from != to {
+                changes.push(template_change(revisions, from, to));
+            }
+        }
+    }
+    changes
+}
+
+/// Describes how two revisions differ, and returns whether pods may start differently.
+fn template_change(revisions: &Revisions, from: &str, to: &str) -> (String, bool) {
+    let both = revision(revisions, from).zip(revision(revisions, to));
+    let mut changes = match (both, revisions) {
+        (Some((from, to)), _) => from.changes(to),
+        (None, Err(why)) => vec![format!("the changes are unknown ({why})")],
+        (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
     };
-    snapshot
-        .workloads
-        .iter()
-        .filter_map(pairs)
-        .flatten()
-        .map(describe)
-        .collect()
+    if changes.len() > SHOWN_LINES {
+        let hidden = changes.split_off(SHOWN_LINES);
+        changes.push(format!("and {} more", hidden.len()));
+    }
+
+    let text = format!("from revision {from} to {to}: {}", changes.join("; "));
+    let changes_startup = both.is_none_or(|(from, to)| !from.starts_like(to));
+    (text, changes_startup)
 }
 
 /// Describes why pods are not ready, with the last lines of the log of the first one.
@@ -454,14 +465,9 @@ async fn last_log_lines(cluster: &Cluster, pod: &Pod) -> Vec<String> {
     let Some(container) = pod.container_states.iter().find(has_log) else {
         return Vec::new();
     };
-    match cluster
-        .log_tail(
-            pod,
-            &container.name,
-            matches!(container.now, Phase::Waiting { .. }),
-        )
-        .await
-    {
+
+    let is_waiting = matches!(container.now, Phase::Waiting { .. });
+    match cluster.log_tail(pod, &container.name, is_waiting).await {
         Ok(log) => {
             let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
             lines[lines.len().saturating_sub(SHOWN_LINES)..]

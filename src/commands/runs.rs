@@ -129,18 +129,13 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+
     // A sequence can also stop between two of its runs.
     let found = journals
         .runs()
         .await
         .map_err(|error| journal_failure(&error))?;
-    let latest = found
-        .readable()
-        .next_back()
-        .filter(|_| found.unfinished().is_none());
-    let paused = latest.filter(|run| {
-        run.plan.part_of.is_some() && !matches!(run.status(), RunStatus::Undone { .. })
-    });
+    let paused = paused_sequence(&found);
     let can_continue = |run: &Run| run.is_unfinished() || Some(run) == paused;
     let mut run = select_run(
         &context.ui,
@@ -151,6 +146,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     )
     .await?;
     change.require_named(&run, args.run.is_some(), &journals)?;
+
     // A migrated member may have started on its new volumes since the undo was interrupted: then
     // the migration itself continues.
     if run.plan.stage(Stage::SwapBack).is_some()
@@ -170,23 +166,24 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         .await?;
         change.require_named(&run, false, &journals)?;
     }
+
     let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
-        Box::pin(change.resume(
-            &run,
-            (&allow.overrides(), args.volume),
-            &journals,
-            interrupt,
-        ))
-        .await?;
+        Box::pin(change.resume(&run, &allow.overrides(), args.volume, &journals, interrupt))
+            .await?;
     }
-    let continues = !run.is_unfinished()
-        || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
-    let Some(sequence) = run.plan.part_of.as_ref().filter(|_| continues) else {
+
+    let Some(sequence) = &run.plan.part_of else {
         return Ok(());
     };
-    if let Some(part) = sequence.foreign_part().filter(|_| !is_trusted) {
+    // A dry run has not finished the run, and a user who resumes an undo has not asked for further
+    // changes.
+    let is_undo = matches!(run.plan.goal, Goal::Undo { .. });
+    if run.is_unfinished() && (!change.applies_changes() || is_undo) {
+        return Ok(());
+    }
+    if !is_trusted && let Some(part) = sequence.foreign_part() {
         let message = format!(
             "run {} was not recorded on this machine, and names {part}",
             run.plan.id
@@ -199,6 +196,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         let hint = format!("repeat the `{command}` command for the remaining members");
         return Err(Failure::new(FailureKind::Refused, message).hint(hint));
     }
+
     let resume = resume_hint(&journals.workload, journals.location);
     let hint = format!(
         "the {} is only partly done; before any other change, you can {resume}",
@@ -206,13 +204,14 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     );
     let result = Box::pin(continue_sequence(
         &change,
-        (&run.plan, sequence),
+        &run.plan,
+        sequence,
         &allow,
         &mut journals,
         interrupt,
     ))
     .await;
-    // A refusal has its own way out in its details.
+    // A refusal with objections gets no hint, because each objection has its own fix.
     let is_declined =
         |failure: &Failure| failure.kind == FailureKind::Refused && failure.objections.is_empty();
     result.map_err(|failure| {
@@ -224,10 +223,23 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     })
 }
 
+/// The latest run, if it has ended and belongs to a sequence that may have further runs.
+fn paused_sequence(found: &StoredRuns) -> Option<&Run> {
+    if found.unfinished().is_some() {
+        return None;
+    }
+    let latest = found.readable().next_back()?;
+    if latest.plan.part_of.is_none() || matches!(latest.status(), RunStatus::Undone { .. }) {
+        return None;
+    }
+    Some(latest)
+}
+
 /// Starts the command again that a run is a part of, for what remains after that run.
 async fn continue_sequence(
     change: &Change<'_>,
-    (plan, sequence): (&Plan, &Sequence),
+    plan: &Plan,
+    sequence: &Sequence,
     allow: &super::AllowArgs,
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
@@ -239,7 +251,8 @@ async fn continue_sequence(
         Sequence::Rolling(rolling) => {
             Box::pin(super::restart::resume(
                 change,
-                (plan, rolling),
+                plan,
+                rolling,
                 &allow.allow,
                 journals,
                 interrupt,
@@ -287,7 +300,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
-    // It fails for a StatefulSet that only `resume` can create again.
+    // The lookup fails for a deleted StatefulSet that only `resume` can create again.
     let current = find_database(&journals.workload.name, context, &cluster).await?;
     if abandon {
         let run = select_run(
@@ -300,6 +313,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         .await?;
         return change.abandon(&run, &journals).await;
     }
+
     // An abandoned run is selected and refused: its changes stay, so the run before it is not the
     // latest change.
     let is_in_effect = |run: &Run| {
@@ -336,8 +350,9 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             format!("run {} was abandoned, and cannot be undone", run.plan.id),
         ));
     }
+
     change.require_named(&run, args.run.is_some(), &journals)?;
-    Box::pin(change.undo(&run, (&allow.overrides(), args.volume), &journals)).await
+    Box::pin(change.undo(&run, &allow.overrides(), args.volume, &journals)).await
 }
 
 /// Lists runs, or shows one.
@@ -349,6 +364,7 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     if let Some(format) = args.output {
         return print_run_list(&args, format, context, &cluster).await;
     }
+
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
         let workloads = all_runs(
@@ -367,20 +383,15 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
                     "there are no runs in this namespace"
                 });
         }
-        for (
-            WorkloadRef {
-                name, namespace, ..
-            },
-            found,
-        ) in workloads
-        {
-            let title = format!("statefulset/{name} in {namespace}\n");
+        for (set, found) in workloads {
+            let title = format!("statefulset/{} in {}\n", set.name, set.namespace);
             let (Written::All | Written::ReaderGone) = context
                 .ui
                 .print(&(title + &render_history(found, &screen) + "\n"))?;
         }
         return Ok(());
     }
+
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
@@ -393,6 +404,7 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }
+
     let found = journals
         .runs()
         .await
@@ -437,6 +449,7 @@ async fn print_run_list(
         warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
         found.runs
     };
+
     if let Some(id) = &args.run {
         runs.retain(|stored| stored.id == *id);
         if runs.is_empty() {
@@ -446,6 +459,7 @@ async fn print_run_list(
             ));
         }
     }
+
     let list = RunList::new(
         runs.into_iter()
             .map(|stored| (stored.workload.clone(), history_line(stored))),
@@ -459,15 +473,11 @@ async fn print_run_list(
     Ok(())
 }
 
-fn history_line(
-    StoredRun {
-        id, run, location, ..
-    }: StoredRun,
-) -> history::Line {
+fn history_line(stored: StoredRun) -> history::Line {
     history::Line {
-        id,
-        run,
-        local: location == JournalLocation::Local,
+        id: stored.id,
+        run: stored.run,
+        local: stored.location == JournalLocation::Local,
     }
 }
 
@@ -501,17 +511,14 @@ async fn open_journals<'c>(
                 ]
             }
         },
-        [] => vec![single_unfinished_workload(
-            all_runs(
-                &context.one_namespace(cluster)?,
-                journal_args.location(),
-                context,
-                cluster,
-            )
-            .await?,
-        )?],
+        [] => {
+            let scope = context.one_namespace(cluster)?;
+            let runs = all_runs(&scope, journal_args.location(), context, cluster).await?;
+            vec![single_unfinished_workload(runs)?]
+        }
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
+
     let mut journals = context
         .journals(cluster, sets[0].clone(), journal_args)
         .await;
@@ -567,15 +574,16 @@ async fn all_runs(
         .map(WorkloadRef::of)
         .collect();
     if *scope != Scope::All {
-        return runs_in_namespace((scope, sets), location, context, cluster).await;
+        return runs_in_namespace(scope, sets, location, context, cluster).await;
     }
+
     let by_namespace = sets
         .into_iter()
         .into_group_map_by(|set| set.namespace.clone());
     let mut found = Vec::new();
     for (namespace, sets) in BTreeMap::from_iter(by_namespace) {
         found.extend(
-            runs_in_namespace((&Scope::One(namespace), sets), location, context, cluster).await?,
+            runs_in_namespace(&Scope::One(namespace), sets, location, context, cluster).await?,
         );
     }
     Ok(found)
@@ -584,7 +592,8 @@ async fn all_runs(
 /// The runs of the StatefulSets of one namespace. The number of requests does not depend on their
 /// number.
 async fn runs_in_namespace(
-    (scope, mut workloads): (&Scope, Vec<WorkloadRef>),
+    scope: &Scope,
+    mut workloads: Vec<WorkloadRef>,
     location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
@@ -592,6 +601,7 @@ async fn runs_in_namespace(
     let mut deleted = context.deleted_by_runs(cluster, scope).await;
     deleted.retain(|set| workloads.iter().all(|existing| existing.name != set.name));
     workloads.extend(deleted);
+
     let namespace = context.namespaces.journal_namespace();
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location)
         .await
@@ -602,17 +612,18 @@ async fn runs_in_namespace(
             .first()
             .and_then(|found| found.cluster_unreadable.as_deref()),
     );
+
     let mut found: Vec<_> = workloads
         .into_iter()
         .zip(found)
         .filter(|(_, found)| !found.runs.is_empty())
         .collect();
-    found.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
+    found.sort_by(|(left, _), (right, _)| left.name.cmp(&right.name));
     Ok(found)
 }
 
-/// Finds the run with this ID, or else the newest eligible one. From then on its journal is
-/// continued where it is kept.
+/// Finds the run with this ID, or else the newest eligible one. Points `journals` to the
+/// StatefulSet and the location of its journal.
 async fn select_run(
     ui: &Ui,
     journals: &mut Journals<'_>,
@@ -634,6 +645,7 @@ async fn select_run(
         )
     );
     let none = |message: String| Failure::new(FailureKind::Usage, message).hint(hint.clone());
+
     let chosen = match id {
         Some(id) => found.runs.iter().find(|stored| stored.id == id),
         None => found
@@ -648,6 +660,7 @@ async fn select_run(
             workload.name
         ))
     })?;
+
     journals.focus(chosen.workload.clone());
     let run = chosen.run.clone().map_err(|error| {
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))

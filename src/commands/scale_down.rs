@@ -52,7 +52,12 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     /// Maximum lag at which a remaining replica counts as up to date, in bytes
-    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        value_parser = super::status::parse_size,
+        default_value_t = Size(DEFAULT_MAX_LAG_BYTES)
+    )]
     max_lag: Size,
     /// Maximum rate at which a Kafka broker sends or receives reassigned partitions, in bytes per
     /// second [default: no limit]
@@ -93,6 +98,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         ));
         return Ok(());
     };
+
     let request = ScaleDown {
         to,
         to_zero: args.to_zero,
@@ -135,22 +141,25 @@ fn build_plan(
 
 /// The new number of replicas; `None` if the StatefulSet has it already.
 fn desired_replicas(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
-    if let Some(expected) = args.current_replicas.filter(|expected| *expected != now) {
+    if let Some(expected) = args.current_replicas
+        && expected != now
+    {
         return Err(Failure::refused(format!(
             "the StatefulSet has {now} replicas, not {expected} (--current-replicas)"
         )));
     }
-    let to = match (args.replicas, args.by) {
-        (Some(to), _) => to,
-        (None, by) => now.checked_sub(by.unwrap_or_default()).ok_or_else(|| {
-            Failure::new(
+
+    let to = if let Some(to) = args.replicas {
+        to
+    } else {
+        let by = args.by.unwrap_or(0);
+        if by > now {
+            return Err(Failure::new(
                 FailureKind::Usage,
-                format!(
-                    "--by {} exceeds the current {now} replicas",
-                    by.unwrap_or(0)
-                ),
-            )
-        })?,
+                format!("--by {by} exceeds the current {now} replicas"),
+            ));
+        }
+        now - by
     };
     match to {
         to if to == now => Ok(None),

@@ -49,7 +49,12 @@ pub struct Args {
     #[command(flatten)]
     allow: super::AllowArgs,
     /// Maximum lag at which a new replica counts as in sync, in bytes
-    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        value_parser = super::status::parse_size,
+        default_value_t = Size(DEFAULT_MAX_LAG_BYTES)
+    )]
     max_lag: Size,
     /// Timeout of each step [default: depends on the step]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -74,6 +79,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let workload = find_workload(name, context, &cluster).await?;
     let from = workload.replicas;
     let workload_ref = WorkloadRef::of(&workload);
+
     let to = args
         .replicas
         .unwrap_or(from.saturating_add(args.by.unwrap_or_default()));
@@ -98,13 +104,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             )));
         }
     }
+
     let (engine, _) = engines::recognise(&workload, criteria.engine.as_deref());
     let template = Pod {
         containers: workload.template.containers.clone(),
         ..Pod::default()
     };
     let server = engines::container(engine, &workload, &template, input.container.as_deref());
-    let server = server.filter(|_| engine.addition.needs_launch_settings());
+
     let build_plan = async || {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
@@ -112,13 +119,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             let message = format!("another user or controller set replicas to {replicas}");
             return Err(Failure::refused(message));
         }
+
         // Read after the snapshot: if the template changes in between, the revision in the plan is
         // outdated and stops the run.
         let launch_settings = match &server {
-            Some(server) => {
+            Some(server) if engine.addition.needs_launch_settings() => {
                 pod_template::launch_settings(&cluster, &workload_ref, server.as_str()).await?
             }
-            None => Vec::new(),
+            Some(_) | None => Vec::new(),
         };
         let overrides = args.allow.overrides();
         let step_timeout = args.step_timeout.map(to_timeout);
@@ -137,13 +145,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             now,
         )
         .map_err(|mut refusal| {
-            // Most engines need this flag, so it is named with the other reasons and not after
-            // them.
+            // Most engines need `--unverified`. It is named together with the other objections, so
+            // that the user is not refused a second time.
             let needs_flag =
                 !change.unverified && !engine.addition.is_verified && !engine.is_rebuild_verified();
-            refusal
-                .objections
-                .extend(needs_flag.then(|| unverified_objection(engine)));
+            if needs_flag {
+                refusal.objections.push(unverified_objection(engine));
+            }
             change.refusal_failure(&refusal)
         })
     };

@@ -180,12 +180,16 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_plan =
-            async || self.complete(self.with_snapshots(Box::pin(build_plan()).await?).await?);
+        let build_plan = async || {
+            let plan = Box::pin(build_plan()).await?;
+            self.complete(self.with_snapshots(plan).await?)
+        };
+
         // Check for an unfinished run before planning: its partial changes could cause a misleading
         // refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
+
         let mut plan = build_plan().await?;
         journals.switch_to(&plan);
         if !plan.others.is_empty() {
@@ -193,7 +197,7 @@ impl Change<'_> {
         }
         self.check_permissions(&plan, journals).await?;
 
-        // Only here: a dry run makes every check of the real run.
+        // A dry run ends only here, so that it makes every check of the real run.
         if let Some(dry_run) = self.args.dry_run {
             Box::pin(self.show(
                 &plan,
@@ -203,6 +207,7 @@ impl Change<'_> {
             .await?;
             return Ok(None);
         }
+
         loop {
             let consent = self.confirm_plan(&plan, |screen| {
                 plan::plan(&plan, self.args.detail(), screen)
@@ -221,14 +226,12 @@ impl Change<'_> {
 
     /// Adds the flags that apply to every plan, and checks that it may run.
     pub(super) fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
-        let plan = planner::require_verified_engine(
-            Plan {
-                probe_timeout: self.probe_timeout,
-                ..plan
-            },
-            self.unverified,
-        )
-        .map_err(|refusal| self.refusal_failure(&refusal))?;
+        let plan = Plan {
+            probe_timeout: self.probe_timeout,
+            ..plan
+        };
+        let plan = planner::require_verified_engine(plan, self.unverified)
+            .map_err(|refusal| self.refusal_failure(&refusal))?;
         planner::validate(&plan).map_err(|why| {
             Failure::refused(why)
                 .hint("the value comes from a member, which may be misconfigured or compromised")
@@ -272,6 +275,7 @@ impl Change<'_> {
             interrupt,
             report: &on_event,
         };
+
         let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
         let run = journal.run().clone();
         let outcome = {
@@ -292,6 +296,7 @@ impl Change<'_> {
             }
         };
         drop(progress);
+
         for warning in target.warnings() {
             self.context.ui.warn(&warning);
         }
@@ -301,7 +306,9 @@ impl Change<'_> {
         if outcome.is_ok() && run.plan.is_recreation() {
             self.pass_on_journals(journals).await;
         }
-        // Its journal was deleted with it, so neither `resume` nor `undo` would find the run.
+
+        // The journal is deleted with its StatefulSet, and then neither `resume` nor `undo` finds
+        // the run.
         let is_deleted = async || {
             let found = Box::pin(target.observe(RequiredReads::default())).await;
             found.is_ok_and(|snapshot| {
@@ -311,7 +318,7 @@ impl Change<'_> {
                     .all(|set| set.meta.uid != run.plan.workload.uid)
             })
         };
-        // A run that is ended leaves the rest of its sequence to do.
+        // After a run is undone or closed, `resume` can still continue the rest of its sequence.
         let continues = |failure: Failure| {
             let hint = resume_hint(&journals.workload, journals.location);
             if run.plan.part_of.is_none() || failure.hints.contains(&hint) {
@@ -393,6 +400,7 @@ impl Change<'_> {
             .steps()
             .find_map(|step| replicas_before(&step.effect))
             .unwrap_or_default();
+
         for step in shown.steps() {
             let mut effect = step.effect.clone();
             if let Effect::SetReplicas { from, to: _ } = &mut effect {
@@ -434,6 +442,7 @@ impl Change<'_> {
         if let Some(conflict) = journals.lock_conflict(open).await {
             return Err(journal_failure(&conflict));
         }
+
         let workload = &open.workload;
         let local = if open.location == JournalLocation::Local {
             " (journal on this machine only)"
@@ -466,6 +475,7 @@ impl Change<'_> {
         needed.extend(of_journal.clone());
         needed.sort();
         needed.dedup();
+
         let mut missing = Vec::new();
         for permission in &needed {
             let namespace = if of_journal.contains(permission) {
@@ -480,14 +490,16 @@ impl Change<'_> {
         if missing.is_empty() {
             return Ok(());
         }
+
         let message = format!("missing permission to {}", missing.iter().join(", "));
         let failure = Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT);
-        let journal = missing.iter().all(|one| of_journal.contains(one));
-        Err(if journal {
-            failure.hint(LOCAL_HINT)
-        } else {
-            failure
-        })
+        let only_journal_is_denied = missing
+            .iter()
+            .all(|permission| of_journal.contains(permission));
+        if only_journal_is_denied {
+            return Err(failure.hint(LOCAL_HINT));
+        }
+        Err(failure)
     }
 
     fn confirm_plan(
@@ -502,18 +514,18 @@ impl Change<'_> {
             steps => format!("run these {steps} steps"),
         };
         let place = self.place([&shown.workload.namespace]);
-        let Some(Confirmation { word, .. }) = shown
-            .confirmations
-            .last()
-            .filter(|_| !self.args.yes && ui.can_ask())
-        else {
-            let consent = self.consent(shown, &question)?;
-            return self
-                .confirm_words(consent, &place, deletion_confirmations(shown.steps()))
-                .map(|()| consent);
-        };
-        self.require_word(&format!("type {word} to confirm this {place}"), word)
-            .map(|()| Consent::Prompt)
+
+        if let Some(Confirmation { word, .. }) = shown.confirmations.last()
+            && !self.args.yes
+            && ui.can_ask()
+        {
+            self.require_word(&format!("type {word} to confirm this {place}"), word)?;
+            return Ok(Consent::Prompt);
+        }
+
+        let consent = self.consent(shown, &question)?;
+        self.confirm_words(consent, &place, deletion_confirmations(shown.steps()))?;
+        Ok(consent)
     }
 
     fn require_word(&self, question: &str, word: &str) -> Result<(), Failure> {
@@ -531,8 +543,10 @@ impl Change<'_> {
         place: &str,
         words: impl Iterator<Item = Confirmation>,
     ) -> Result<(), Failure> {
-        for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag))
-        {
+        if matches!(consent, Consent::Flag) {
+            return Ok(());
+        }
+        for Confirmation { statement, word } in words {
             self.require_word(
                 &format!("{statement}: type {word} to confirm {place}"),
                 &word,
@@ -606,8 +620,8 @@ fn unexpected(error: impl std::fmt::Display) -> Failure {
     Failure::from(io::Error::other(error.to_string()))
 }
 
-/// Returns the objections that are overridden, for a plan to list. Fails with the first other one,
-/// whose hint is the condition of its override.
+/// Returns the objections that are overridden, for a plan to list. Fails with the first objection
+/// that is not overridden; its hint states when an override is safe.
 pub(super) fn accept(
     overrides: &Overrides,
     objections: impl IntoIterator<Item = Objection>,
@@ -622,11 +636,12 @@ pub(super) fn accept(
         let force = rule
             .allow()
             .map(|word| format!("override with --allow {word}"));
-        let hint = hint
-            .into_iter()
-            .chain(force)
-            .reduce(|condition, force| format!("{condition}, {force}"));
-        hint.into_iter()
-            .fold(Failure::refused(measured), Failure::hint)
+        let failure = Failure::refused(measured);
+        match (hint, force) {
+            (Some(condition), Some(force)) => failure.hint(format!("{condition}, {force}")),
+            (Some(condition), None) => failure.hint(condition),
+            (None, Some(force)) => failure.hint(force),
+            (None, None) => failure,
+        }
     })
 }

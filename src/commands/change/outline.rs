@@ -16,7 +16,8 @@ impl Change<'_> {
     ) -> Result<Option<Consent>, Failure> {
         let draw = |detail, screen: &view::Screen| view::restart::outline(outline, detail, screen);
         self.confirm_runs(
-            (outline, &outline.plans().collect::<Vec<_>>()),
+            outline,
+            &outline.plans().collect::<Vec<_>>(),
             draw,
             question,
             place,
@@ -27,19 +28,24 @@ impl Change<'_> {
     /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
     pub(in crate::commands) async fn confirm_runs(
         &self,
-        (outline, plans): (&impl serde::Serialize, &[&Plan]),
+        outline: &impl serde::Serialize,
+        plans: &[&Plan],
         draw: impl Fn(Detail, &view::Screen) -> String,
         question: &str,
         place: &str,
     ) -> Result<Option<Consent>, Failure> {
         let draw = |screen: &view::Screen| draw(self.args.detail(), screen);
         if let Some(dry_run) = self.args.dry_run {
-            // The later actions depend on the first.
-            if let Some(plan) = plans.first().filter(|_| dry_run == DryRun::Server) {
+            // Only the first plan can be validated: the later ones depend on its changes.
+            if dry_run == DryRun::Server
+                && let Some(plan) = plans.first()
+            {
                 self.validate_on_server(plan).await?;
             }
-            return self.print_dry_run(outline, draw, dry_run).map(|()| None);
+            self.print_dry_run(outline, draw, dry_run)?;
+            return Ok(None);
         }
+
         self.context
             .ui
             .print_stderr(&draw(&self.context.ui.stderr_screen()));
@@ -48,6 +54,7 @@ impl Change<'_> {
         } else {
             self.ask(question, place)?
         };
+
         let mut words: Vec<_> = plans
             .iter()
             .flat_map(|plan| plan.confirmations.clone())

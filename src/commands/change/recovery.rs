@@ -22,7 +22,8 @@ impl Change<'_> {
     pub(in crate::commands) async fn resume(
         &self,
         run: &Run,
-        (overrides, volume): (&Overrides, Option<VolumeChoice>),
+        overrides: &Overrides,
+        volume: Option<VolumeChoice>,
         journals: &Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
@@ -41,7 +42,9 @@ impl Change<'_> {
         plan.accepted.extend(scope.map_err(|failure| {
             failure.hint(abandon_hint(&journals.workload, journals.location))
         })?);
-        // The step that needs this has named the member when the run stopped.
+
+        // This objection names no member: the step that needs the override has named it when the
+        // run stopped.
         let roles =
             Rule::NotPromoted.unknown("a member that does not respond may have been promoted");
         if plan
@@ -52,18 +55,21 @@ impl Change<'_> {
             plan.accepted
                 .extend(overrides.accept([roles]).unwrap_or_default());
         }
+
         let draw = |screen: &Screen| {
             self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen)
         };
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, draw, dry_run).await;
         }
+
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
             .await?;
         if run.is_expired() {
             return Err(Failure::refused(OUTDATED_DATA_LOSS)
                 .hint(undo_hint(&journals.workload, journals.location)));
         }
+
         let check_roles = async || {
             if let Goal::Undo { of } = &run.plan.goal {
                 let found = journals
@@ -71,17 +77,17 @@ impl Change<'_> {
                     .await
                     .map_err(|error| journal_failure(&error))?;
                 if let Some(original) = found.readable().find(|original| original.plan.id == *of) {
-                    accept(
-                        overrides,
-                        self.check_roles(&run.plan, original, planner::possible_other_primary)
-                            .await?,
-                    )?;
+                    let objection = self
+                        .check_roles(&run.plan, original, planner::possible_other_primary)
+                        .await?;
+                    accept(overrides, objection)?;
                 }
             }
             Ok::<_, Failure>(())
         };
         check_roles().await?;
         self.check_permissions(&run.plan, journals).await?;
+
         ui.print_stderr(&draw(&ui.stderr_screen()));
         if matches!(volume, Some(VolumeChoice::Old | VolumeChoice::New)) {
             ui.warn(
@@ -102,10 +108,12 @@ impl Change<'_> {
             &place,
             deletion_confirmations(remaining.map(|(_, step)| step)),
         )?;
-        // The confirmation may have taken an hour.
+
+        // The roles may have changed while the prompt was open.
         if matches!(consent, Consent::Prompt) {
             check_roles().await?;
         }
+
         let approved = plan.approve(consent);
         let journal = journals
             .reopen(run, JournalEvent::Resumed)
@@ -122,12 +130,14 @@ impl Change<'_> {
     pub(in crate::commands) async fn undo(
         &self,
         run: &Run,
-        (overrides, volume): (&Overrides, Option<VolumeChoice>),
+        overrides: &Overrides,
+        volume: Option<VolumeChoice>,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
+
         let mut undo = Plan {
             volume,
             ..self.plan_undo(run).await?
@@ -135,38 +145,41 @@ impl Change<'_> {
         undo.confirmations.extend(old_volume_confirmation(&undo));
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
             .await?;
+
         let check = async |undo: &Plan, overrides: &Overrides| {
             let objections = self
                 .undo_objections(
                     undo,
                     run,
-                    (planner::possible_other_primary, overrides),
+                    planner::possible_other_primary,
+                    overrides,
                     journals,
                 )
                 .await?;
             let workload = &journals.workload;
             let location = journals.location;
-            let hints = run.is_unfinished().then(|| {
-                [
-                    resume_hint(workload, location),
-                    abandon_hint(workload, location),
-                ]
-            });
-            accept(overrides, objections)
-                .map_err(|failure| hints.into_iter().flatten().fold(failure, Failure::hint))
+            match accept(overrides, objections) {
+                Err(failure) if run.is_unfinished() => Err(failure
+                    .hint(resume_hint(workload, location))
+                    .hint(abandon_hint(workload, location))),
+                result => result,
+            }
         };
         undo.accepted = check(&undo, overrides).await?;
+
         let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&undo, draw, dry_run).await;
         }
+
         self.check_permissions(&undo, journals).await?;
         let consent = if undo.phases.is_empty() {
             Consent::Earlier
         } else {
             self.confirm_plan(&undo, draw)?
         };
-        // The confirmation may have taken an hour.
+
+        // The cluster may have changed while the prompt was open.
         if matches!(consent, Consent::Prompt) {
             check(&undo, &undo.overrides()).await?;
         }
@@ -204,6 +217,7 @@ impl Change<'_> {
         let Some(candidate) = planner::promoting_pod(run) else {
             return Ok(undo);
         };
+
         let reads = RequiredReads {
             pods: true,
             every_node: true,
@@ -222,10 +236,11 @@ impl Change<'_> {
                 .iter()
                 .any(|node| node.name() == name && node.is_ready())
         };
-        let runs = pod.and_then(|pod| pod.node.clone()).is_some_and(is_up);
-        Ok(planner::way_back(run, run_id(now), now)
-            .filter(|_| !runs)
-            .unwrap_or(undo))
+        let candidate_runs = pod.and_then(|pod| pod.node.clone()).is_some_and(is_up);
+        if !candidate_runs && let Some(way_back) = planner::way_back(run, run_id(now), now) {
+            return Ok(way_back);
+        }
+        Ok(undo)
     }
 
     /// The reasons why an undo must not start. They are checked in advance, because an undo that
@@ -234,43 +249,42 @@ impl Change<'_> {
         &self,
         undo: &Plan,
         run: &Run,
-        (find_writer, overrides): (FindWriter, &Overrides),
+        find_writer: FindWriter,
+        overrides: &Overrides,
         journals: &Journals<'_>,
     ) -> Result<Vec<Objection>, Failure> {
         if let Some(irreversible) = planner::check_reversible(run, undo) {
             return Ok(vec![irreversible]);
         }
+
         let effects: Vec<_> = undo.steps().map(|step| &step.effect).collect();
         let mut found = Vec::from_iter(self.check_scope(undo, &effects, run, journals).await?);
         found.extend(planner::undo_risks(run, undo));
         let Ok(accepted) = overrides.accept(found.clone()) else {
             return Ok(found);
         };
+
         let undo = &Plan {
             accepted,
             ..undo.clone()
         };
-        found.extend(
-            first_step_blocker(
-                undo,
-                &LiveCluster::new(self.cluster, undo, self.context.now),
-            )
-            .await?,
-        );
+        let target = LiveCluster::new(self.cluster, undo, self.context.now);
+        found.extend(first_step_blocker(undo, &target).await?);
+
         let runs = journals
             .runs()
             .await
             .map_err(|error| journal_failure(&error))?;
         let position = |id| runs.readable().position(|run| run.plan.id == id);
-        let later = runs
-            .last_promotion()
-            .filter(|later| position(later.plan.id.clone()) > position(run.plan.id.clone()));
-        found.extend(later.map(|later| {
-            Rule::Changed.permanent(format!(
+        if let Some(later) = runs.last_promotion()
+            && position(later.plan.id.clone()) > position(run.plan.id.clone())
+        {
+            found.push(Rule::Changed.permanent(format!(
                 "run {} is out of date: \"{}\" changed the roles afterwards",
                 run.plan.id, later.plan.goal
-            ))
-        }));
+            )));
+        }
+
         if !undo.phases.is_empty() {
             found.extend(self.check_roles(undo, run, find_writer).await?);
         }
@@ -292,6 +306,7 @@ impl Change<'_> {
             ));
             return Ok(());
         }
+
         let journal = journals
             .open(undo.clone(), Some(run))
             .await
@@ -319,20 +334,31 @@ impl Change<'_> {
         let Goal::Undo { of } = &undo.goal else {
             return;
         };
-        if let Ok(found) = journals.runs().await
-            && found
-                .readable()
-                .any(|run| run.plan.id == *of && run.has_started_point_of_no_return())
-            && let Some(run) = found
-                .readable()
-                .find(|run| run.plan.id == undo.id && run.steps_done() == 0)
-            && let Ok(Some(_)) = first_step_blocker(
-                undo,
-                &LiveCluster::new(self.cluster, undo, self.context.now),
-            )
-            .await
-            && close(run, JournalEvent::Abandoned, journals).await.is_ok()
-        {
+        let Ok(found) = journals.runs().await else {
+            return;
+        };
+
+        let may_be_too_late = found
+            .readable()
+            .any(|run| run.plan.id == *of && run.has_started_point_of_no_return());
+        if !may_be_too_late {
+            return;
+        }
+        let Some(undo_run) = found
+            .readable()
+            .find(|run| run.plan.id == undo.id && run.steps_done() == 0)
+        else {
+            return;
+        };
+
+        let target = LiveCluster::new(self.cluster, undo, self.context.now);
+        let is_blocked = matches!(first_step_blocker(undo, &target).await, Ok(Some(_)));
+        if !is_blocked {
+            return;
+        }
+
+        let closed = close(undo_run, JournalEvent::Abandoned, journals).await;
+        if closed.is_ok() {
             self.context.ui.warn(
                 "the run has passed its point of no return in the meantime: only `resume` is \
                  possible",
@@ -355,24 +381,26 @@ impl Change<'_> {
         if !self.applies_changes() {
             return Ok(());
         }
+
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
         self.context.conclude(&format!(
             "run {} is abandoned: its remaining steps will not run",
             run.plan.id
         ));
+
         if let Goal::Undo { .. } = run.plan.goal {
-            let remaining = run
-                .plan
-                .steps()
-                .enumerate()
-                .filter(|(index, _)| run.progress(*index) != Progress::Done);
-            remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
+            for (index, step) in run.plan.steps().enumerate() {
+                if run.progress(index) != Progress::Done {
+                    ui.status(&format!("  not done: {}", step.effect));
+                }
+            }
         } else {
             for effect in run.lasting_effects() {
                 ui.status(&format!("  still in effect: {effect}"));
             }
         }
+
         let workload = &journals.workload;
         let found = journals
             .runs()
@@ -416,14 +444,18 @@ impl Change<'_> {
                 .hint(resume_hint(workload, location))
                 .hint(undo_hint(workload, location)));
         }
+
         let swap = run
             .plan
             .stage(Stage::Swap)
             .or(run.plan.stage(Stage::SwapBack));
-        let Some((_, relocation)) = swap.filter(|(step, _)| run.progress(*step) == Progress::Began)
-        else {
+        let Some((step, relocation)) = swap else {
             return Ok(());
         };
+        if run.progress(step) != Progress::Began {
+            return Ok(());
+        }
+
         let reads = RequiredReads {
             claims: true,
             ..RequiredReads::default()
@@ -439,10 +471,11 @@ impl Change<'_> {
             relocation
                 .claims
                 .iter()
-                .any(|one| one.claim.name == claim.meta.name)
+                .any(|relocated| relocated.claim.name == claim.meta.name)
         }) else {
             return Ok(());
         };
+
         let why = format!(
             "pvc/{} is terminating, so {} could start with an empty volume",
             claim.meta.name, relocation.member
@@ -464,15 +497,17 @@ impl Change<'_> {
         run: &Run,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        // `resume` still continues its sequence after this.
         let undo = self
             .plan_undo(run)
             .await
             .map_err(|_| self.stop_failure(stop, run, journals))?;
+        // The undo stores the sequence of the run, so that `resume` can still continue the
+        // sequence.
         let undo = Plan {
             part_of: run.plan.part_of.clone(),
             ..undo
         };
+
         // Runs often stop because a member has failed. The unknown role of that member must not
         // prevent restoring the primary.
         let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
@@ -480,11 +515,10 @@ impl Change<'_> {
         } else {
             planner::possible_other_primary
         };
-        match self
-            .undo_objections(&undo, run, (find_writer, &Overrides::default()), journals)
-            .await
-            .as_deref()
-        {
+        let objections = self
+            .undo_objections(&undo, run, find_writer, &Overrides::default(), journals)
+            .await;
+        match objections.as_deref() {
             Ok([]) => {}
             Ok([Objection { measured: why, .. }, ..]) => {
                 self.context
@@ -494,6 +528,7 @@ impl Change<'_> {
             }
             Err(_) => return Err(self.stop_failure(stop, run, journals)),
         }
+
         let (kind, message) = super::report::describe_stop(stop, run);
         self.context
             .ui
@@ -516,17 +551,18 @@ impl Change<'_> {
 
 /// The confirmation of an undo that may leave writes behind on another volume.
 fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
-    let copied = undo
-        .stage(Stage::SwapBack)
-        .filter(|(_, copy)| !copy.empty)
-        .map(|(_, copy)| &copy.member);
-    let exchanged = undo
-        .rebindings()
-        .next()
-        .map(|(_, rebinding)| &rebinding.member);
-    let member = copied
-        .or(exchanged)
-        .filter(|_| undo.volume == Some(VolumeChoice::Old))?;
+    if undo.volume != Some(VolumeChoice::Old) {
+        return None;
+    }
+
+    let member = if let Some((_, relocation)) = undo.stage(Stage::SwapBack)
+        && !relocation.empty
+    {
+        &relocation.member
+    } else {
+        let (_, rebinding) = undo.rebindings().next()?;
+        &rebinding.member
+    };
     let statement = format!(
         "{member} is evicted if it runs, and restarts without the data that it has written to \
          other volumes"
@@ -562,7 +598,7 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
                 .plan
                 .phase_of(*step)
                 .is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
-            must_not_wait || rolls_back && run.irreversible_reason().is_none()
+            must_not_wait || (rolls_back && run.irreversible_reason().is_none())
         }
         StopReason::Interrupted { .. } => must_not_wait,
         StopReason::Journal { .. } => false,
@@ -616,10 +652,11 @@ impl Change<'_> {
             let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
             format!("give {pod} a new volume, and keep the old one: `{rebuild}`")
         });
-        Err(rebuild
-            .into_iter()
-            .fold(failure, Failure::hint)
-            .hint(format!("`{status}` shows its state")))
+        let failure = match rebuild {
+            Some(hint) => failure.hint(hint),
+            None => failure,
+        };
+        Err(failure.hint(format!("`{status}` shows its state")))
     }
 
     /// Ends the run of a member that did not come back. It has nothing to revert, and must not
@@ -673,10 +710,13 @@ impl Change<'_> {
         let back = back.or(run.plan.drain().map(uncordon));
         if !run.is_unfinished() {
             let message = format!("\"{}\" cannot be undone", run.plan.goal);
-            return Err(back
-                .into_iter()
-                .fold(Failure::refused(message), Failure::hint));
+            let mut failure = Failure::refused(message);
+            if let Some(hint) = back {
+                failure = failure.hint(hint);
+            }
+            return Err(failure);
         }
+
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
             .await?;
         if self.applies_changes() {
@@ -689,6 +729,7 @@ impl Change<'_> {
             )
             .await?;
         }
+
         let ui = &self.context.ui;
         let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
             "volumes cannot shrink, and no others are expanded"
@@ -705,7 +746,9 @@ impl Change<'_> {
             run.plan.id
         ));
         ui.hint("repeat its command to start again");
-        back.inspect(|hint| ui.hint(hint));
+        if let Some(hint) = &back {
+            ui.hint(hint);
+        }
         Ok(())
     }
 }

@@ -17,8 +17,7 @@ use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, Pod, Snapshot};
 use crate::phrase;
 use crate::plan::{
-    Amount, Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage,
-    WorkloadRef,
+    Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef,
 };
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
@@ -28,6 +27,7 @@ use crate::view::{Screen, event, plan, refusal, restart};
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
 /// A little more than the default period of a probe.
+/// <https://kubernetes.io/docs/tasks/configure-pod-container/configure-liveness-readiness-startup-probes/>
 const PROBE_PERIOD: Duration = Duration::from_secs(12);
 
 /// What the last line about a wait has said. Without a terminal, only a change gets a new line.
@@ -106,8 +106,9 @@ impl Change<'_> {
             Event::Done { .. } if is_brief => {}
             Event::Done { step, .. } => {
                 self.context.ui.status(&line);
-                event::service_restored(*step, plan, (self.context.now)())
-                    .inspect(|line| self.context.ui.status(line));
+                if let Some(line) = event::service_restored(*step, plan, (self.context.now)()) {
+                    self.context.ui.status(&line);
+                }
             }
             Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
             Event::Waiting {
@@ -124,12 +125,13 @@ impl Change<'_> {
                 progress: measured,
                 ..
             } => {
-                let state = measured.map_or_else(
-                    || Reported::Reason(why.clone()),
-                    |Amount { done, total }| {
-                        Reported::Tenths(*step, done.saturating_mul(10) / total.max(1))
-                    },
-                );
+                let state = match measured {
+                    Some(amount) => Reported::Tenths(
+                        *step,
+                        amount.done.saturating_mul(10) / amount.total.max(1),
+                    ),
+                    None => Reported::Reason(why.clone()),
+                };
                 if last_reported.replace(Some(state.clone())) != Some(state) {
                     self.context.ui.status(&line);
                 }
@@ -143,6 +145,7 @@ impl Change<'_> {
             self.context.print_run(plan, write_pause_duration(run));
             return Ok(());
         }
+
         let deleted = plan
             .steps()
             .filter_map(|step| step.effect.deleted_storage());
@@ -166,30 +169,22 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                write_pause_duration(run)
-                    .map(|pause| {
-                        let outage = if let Goal::Migrate { pod, .. } = &plan.goal {
-                            format!("{pod} was down")
-                        } else {
-                            "writes paused".to_owned()
-                        };
-                        format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
-                    })
-                    .unwrap_or_default()
+                outage_clause(run)
             )
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
+
         let ui = &self.context.ui;
-        // These runs are planned as they go, so their notes may not have been shown.
+        // Undos and the runs of a rolling restart may be planned after the confirmation, so their
+        // notes may not have been shown.
         let is_new = plan.rolling().is_some() || matches!(plan.goal, Goal::Undo { .. });
-        ui.print_stderr(&plan::notes(
-            if is_new {
-                &plan.notes
-            } else {
-                &plan.cleanup_notes
-            },
-            &ui.stderr_screen(),
-        ));
+        let notes = if is_new {
+            &plan.notes
+        } else {
+            &plan.cleanup_notes
+        };
+        ui.print_stderr(&plan::notes(notes, &ui.stderr_screen()));
+
         if ui.shows_progress()
             && plan.part_of.is_none()
             && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions)
@@ -234,7 +229,10 @@ impl Change<'_> {
     /// Shows a person the verdict and the members of the database.
     pub(super) fn show_state(&self, snapshot: &Snapshot, criteria: &Criteria) {
         let ui = &self.context.ui;
-        for sets in snapshot.databases().iter().filter(|_| ui.shows_progress()) {
+        if !ui.shows_progress() {
+            return;
+        }
+        for sets in &snapshot.databases() {
             let reports = Report::of_sets(Analysis::new(snapshot, criteria).database(sets).sets);
             ui.print_stderr(&crate::view::status::render_state(
                 &reports,
@@ -264,17 +262,14 @@ impl Change<'_> {
             );
             return Failure::new(kind, message).hint(hint);
         }
+
         self.context
             .ui
             .print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
-        if let Some((swap, relocation)) = run
-            .plan
-            .stage(Stage::Swap)
-            .filter(|(_, relocation)| !relocation.empty)
-            && run
-                .plan
-                .downtime()
-                .is_some_and(|steps| run.progress(*steps.start()) == StepProgress::Done)
+        if let Some((swap, relocation)) = run.plan.stage(Stage::Swap)
+            && !relocation.empty
+            && let Some(downtime) = run.plan.downtime()
+            && run.progress(*downtime.start()) == StepProgress::Done
             && run.progress(swap) != StepProgress::Done
         {
             self.context.ui.warn(&format!(
@@ -343,11 +338,28 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Strin
     }
 }
 
+/// The outage of a run for its result: "; writes paused for at most 0.4 s". Empty if none was
+/// measured.
+fn outage_clause(run: &Run) -> String {
+    let Some(pause) = write_pause_duration(run) else {
+        return String::new();
+    };
+    let outage = if let Goal::Migrate { pod, .. } = &run.plan.goal {
+        format!("{pod} was down")
+    } else {
+        "writes paused".to_owned()
+    };
+    format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
+}
+
 /// An upper bound of the write pause: the time from its first journal entry to its last.
 fn write_pause_duration(run: &Run) -> Option<Duration> {
     // In a failover, writes have stopped before the run.
-    let is_failover = matches!(run.plan.goal, Goal::Exchange { failover: true, .. });
-    let (first, last) = run.plan.outage().filter(|_| !is_failover)?.into_inner();
+    if matches!(run.plan.goal, Goal::Exchange { failover: true, .. }) {
+        return None;
+    }
+
+    let (first, last) = run.plan.outage()?.into_inner();
     let at = |event: &JournalEvent| {
         run.entries
             .iter()
@@ -399,6 +411,7 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
             None
         }
     };
+
     let is_unblocked = run
         .plan
         .stage(Stage::UnblockNode)

@@ -66,14 +66,17 @@ impl Rolling<'_> {
             ));
             return Ok(());
         }
+
         let mut outline = self.outline(&snapshot, &schedule, findings).await?;
         let snapshots = match outline.plans().next() {
             Some(first) => change.plan_snapshots(first).await?,
             None => None,
         };
-        outline
-            .actions
-            .splice(..0, snapshots.clone().map(view::restart::Action::of));
+        if let Some(plan) = &snapshots {
+            outline
+                .actions
+                .insert(0, view::restart::Action::of(plan.clone()));
+        }
         let Some(consent) = self.confirm(&outline, journals).await? else {
             return Ok(());
         };
@@ -98,6 +101,7 @@ impl Rolling<'_> {
             snapshots,
             has_expanded: false,
         };
+
         let started = Instant::now();
         Box::pin(change.drive(&mut runs, journals, interrupt))
             .await
@@ -106,9 +110,11 @@ impl Rolling<'_> {
                     failure.kind,
                     FailureKind::Stopped | FailureKind::Interrupted
                 );
-                hint.into_iter()
-                    .filter(|_| has_started)
-                    .fold(failure, Failure::hint)
+                if has_started && let Some(hint) = hint {
+                    failure.hint(hint)
+                } else {
+                    failure
+                }
             })?;
         runs.rolling.report_end(&runs.snapshot, started.elapsed())
     }
@@ -143,6 +149,7 @@ impl Rolling<'_> {
                 change.validate_on_server(plan).await?;
             }
         }
+
         let WorkloadRef {
             name, namespace, ..
         } = &journals.workload;
@@ -182,10 +189,13 @@ impl Rolling<'_> {
             let source = (self.input, self.criteria);
             let request = self.restart.switchover(from);
             Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
-        } else if let (Action::Recreate, Some(storage)) = (action, storage) {
+        } else if let Action::Recreate = action
+            && let Some(storage) = storage
+        {
             Some(self.plan_recreation(snapshot, storage).await?)
-        } else if let (Action::Restart { pod, .. }, Some(storage), RestartKind::Migration) =
-            (action, storage, kind)
+        } else if let Action::Restart { pod, .. } = action
+            && let Some(storage) = storage
+            && kind == RestartKind::Migration
         {
             Some(Box::pin(self.plan_copy(snapshot, storage, pod, follows_switchover)).await?)
         } else {
@@ -193,9 +203,12 @@ impl Rolling<'_> {
             let situation = self.input.situation(snapshot, self.criteria)?;
             planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
         };
+        let Some(plan) = plan else {
+            return Ok(None);
+        };
+
         let part_of = Some(Sequence::Rolling(self.restart.rolling.remainder()));
-        plan.map(|plan| self.change.complete(Plan { part_of, ..plan }))
-            .transpose()
+        Ok(Some(self.change.complete(Plan { part_of, ..plan })?))
     }
 
     async fn outline(
@@ -210,10 +223,9 @@ impl Rolling<'_> {
         let mut follows_switchover = false;
         for action in actions {
             if let Action::Restart { pod, .. } = action
-                && shown
-                    .last()
-                    .and_then(|last| last.plan.as_ref())
-                    .is_some_and(|plan| plan.deletes_pod(pod))
+                && let Some(previous) = shown.last()
+                && let Some(plan) = &previous.plan
+                && plan.deletes_pod(pod)
             {
                 shown.push(view::restart::Action {
                     description: format!("{action}, during the switchover"),
@@ -221,6 +233,7 @@ impl Rolling<'_> {
                 });
                 continue;
             }
+
             let plan = self.plan(snapshot, action, follows_switchover).await?;
             follows_switchover = matches!(action, Action::Switchover { .. });
             let description = match (&plan, action) {
@@ -238,6 +251,7 @@ impl Rolling<'_> {
         if let Some(storage) = storage {
             self.check_quotas(snapshot, storage).await?;
         }
+
         let set = self.workload(snapshot)?;
         let members = actions
             .iter()
@@ -266,17 +280,17 @@ impl Rolling<'_> {
             set.database_display(),
             set.meta.namespace,
         );
+
+        let accepted_by_plans = shown
+            .iter()
+            .flat_map(|action| &action.plan)
+            .flat_map(|plan| &plan.accepted);
         Ok(Outline {
             headline,
             findings,
             accepted: accepted
                 .iter()
-                .chain(
-                    shown
-                        .iter()
-                        .flat_map(|action| &action.plan)
-                        .flat_map(|plan| &plan.accepted),
-                )
+                .chain(accepted_by_plans)
                 .unique()
                 .cloned()
                 .collect(),
@@ -303,28 +317,34 @@ impl Rolling<'_> {
         } else {
             "pods that are down are replaced first; then "
         };
-        let notes = [
+
+        let mut notes = Vec::new();
+        notes.extend(
             actions
                 .iter()
                 .find_map(|action| redundancy_note(&situation, action)),
-            (members > 1).then(|| {
-                format!("{order}one member is down at a time, and is in sync before the next")
-            }),
-            (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
-            situation
-                .restart_note()
-                .filter(|_| members > 0 && kind != RestartKind::Migration),
-            (members > 0 && kind == RestartKind::Migration).then(|| MIGRATION_TAINT.to_owned()),
-            (members > 0 && kind == RestartKind::Expansion)
-                .then(|| "the file systems have not grown while they are mounted".to_owned()),
-            (kind == RestartKind::Canary)
-                .then(|| "other pods keep their revision until the next `rollout`".to_owned()),
-        ];
-        Ok(notes
-            .into_iter()
-            .flatten()
-            .chain(self.storage_notes(snapshot)?)
-            .collect())
+        );
+        if members > 1 {
+            notes.push(format!(
+                "{order}one member is down at a time, and is in sync before the next"
+            ));
+        }
+        if members > 0 {
+            notes.push(UNCHECKED_CONFIGURATION.to_owned());
+            if kind == RestartKind::Migration {
+                notes.push(MIGRATION_TAINT.to_owned());
+            } else {
+                notes.extend(situation.restart_note());
+            }
+            if kind == RestartKind::Expansion {
+                notes.push("the file systems have not grown while they are mounted".to_owned());
+            }
+        }
+        if kind == RestartKind::Canary {
+            notes.push("other pods keep their revision until the next `rollout`".to_owned());
+        }
+        notes.extend(self.storage_notes(snapshot)?);
+        Ok(notes)
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
@@ -360,24 +380,22 @@ impl Rolling<'_> {
             };
             return Ok(format!("the PVCs{template} have {}", storage.volume));
         }
+
         let mut members = situation
             .statefulsets()
             .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
         let primary = members.find(|member| situation.is_sole_primary(member));
         let done = if self.restart.rolling.kind.is_rollout() {
             "all pods are updated"
+        } else if self.restart.rolling.kind == RestartKind::Member {
+            "the member is restarted"
         } else {
             "its pods are restarted"
         };
-        let done = if self.restart.rolling.kind == RestartKind::Member {
-            "the member is restarted"
-        } else {
-            done
-        };
-        Ok(primary.map_or_else(
-            || done.to_owned(),
-            |primary| format!("{done}; the primary is {primary}"),
-        ))
+        match primary {
+            Some(primary) => Ok(format!("{done}; the primary is {primary}")),
+            None => Ok(done.to_owned()),
+        }
     }
 
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
@@ -395,7 +413,7 @@ impl Rolling<'_> {
     }
 }
 
-/// What the primary lacks while a replica restarts.
+/// The note about the redundancy that the primary loses while a replica restarts.
 fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
     let Action::Restart {
         pod,
@@ -412,11 +430,11 @@ fn outage_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
     let Action::Restart { pod, as_primary } = action else {
         return None;
     };
-    let note = || {
-        planner::outage_note(situation, pod)
-            .unwrap_or_else(|| format!("writes fail while {pod} restarts"))
-    };
-    (*as_primary || situation.is_alone()).then(note)
+    if !as_primary && !situation.is_alone() {
+        return None;
+    }
+    let note = planner::outage_note(situation, pod);
+    Some(note.unwrap_or_else(|| format!("writes fail while {pod} restarts")))
 }
 
 fn consequences(
@@ -447,6 +465,7 @@ fn consequences(
             ("every PVC is kept", "of a restart")
         }
     };
+
     let usual = match (switches, restarts) {
         (true, _) => "must reconnect; writes pause during a switchover",
         (false, true) => "must reconnect when their member restarts",
@@ -479,31 +498,33 @@ struct Confirmed<'a> {
 }
 
 impl Confirmed<'_> {
-    /// Only the expansion shows whether the driver needs restarts, so they get an outline of their
-    /// own.
+    /// Asks for confirmation of the restarts after an expansion, and returns whether there are any.
+    /// They get an outline of their own, because only the expansion shows whether the CSI driver
+    /// needs them.
     async fn confirm_restarts(&mut self, journals: &Journals<'_>) -> Result<bool, Failure> {
         let has_restart = |actions: &[Action]| {
             actions
                 .iter()
-                .any(|one| matches!(one, Action::Restart { .. }))
+                .any(|action| matches!(action, Action::Restart { .. }))
         };
         if !self.has_expanded || has_restart(&self.shown) {
             return Ok(false);
         }
+
         let rolling = self.rolling.with_overrides(self.given.clone());
-        let Some(schedule) = rolling
-            .schedule(&self.snapshot)?
-            .ok()
-            .filter(|all| has_restart(&all.actions))
-        else {
+        let Ok(schedule) = rolling.schedule(&self.snapshot)? else {
             return Ok(false);
         };
+        if !has_restart(&schedule.actions) {
+            return Ok(false);
+        }
+
         let outline = rolling
             .outline(&self.snapshot, &schedule, Vec::new())
             .await?;
         rolling.confirm(&outline, journals).await?;
-        (self.rolling.restart.overrides, self.shown) =
-            (Overrides::Shown(outline.accepted), schedule.actions);
+        self.rolling.restart.overrides = Overrides::Shown(outline.accepted);
+        self.shown = schedule.actions;
         Ok(true)
     }
 }
@@ -527,18 +548,23 @@ impl Runs for Confirmed<'_> {
                 Plan { part_of, ..plan }.approve(self.consent),
             )));
         }
+
         let input = PlanInput {
             usage: self.rolling.restart.rolling.storage.is_some(),
             ..input.clone()
         };
-        while !std::mem::take(&mut self.is_current) {
+        while !self.is_current {
             self.snapshot = unless_interrupted(
                 interrupt,
                 input.read(change.context, change.cluster, criteria),
             )
             .await?;
+            // After a prompt, the state must be read again.
             self.is_current = !self.confirm_restarts(journals).await?;
         }
+        // The next call follows a run or a wait.
+        self.is_current = false;
+
         let rolling = &self.rolling;
         let snapshot = &self.snapshot;
         let action = match rolling
@@ -563,6 +589,7 @@ impl Runs for Confirmed<'_> {
                 });
             }
         };
+
         let position = self
             .shown
             .iter()
@@ -574,18 +601,19 @@ impl Runs for Confirmed<'_> {
         if let Overrides::Shown(accepted) = &rolling.restart.overrides {
             plan.accepted.clone_from(accepted);
         }
-        if matches!(
-            self.shown.remove(position),
-            Action::Switchover { to: None, .. }
-        ) {
+
+        // The outline had no plan for a switchover whose candidate was unknown, so its permissions
+        // are not checked yet.
+        let shown = self.shown.remove(position);
+        if matches!(shown, Action::Switchover { to: None, .. }) {
             change.check_permissions(&plan, journals).await?;
         }
         self.has_expanded = action == Action::Expand;
         Ok(Next::Run(Box::new(plan.approve(self.consent))))
     }
 
-    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to
-    /// poll.
+    /// Pauses, but no longer than until another pod is ready. Readiness is cheap to poll, unlike a
+    /// probe.
     async fn pause(&self, pause: Duration) -> Result<(), Failure> {
         let Rolling {
             change,
@@ -604,9 +632,12 @@ impl Runs for Confirmed<'_> {
             tokio::time::sleep_until(end).await;
             return Ok(());
         }
-        while Instant::now() < end
-            && ready(&input.read_pods(context, cluster, criteria, earlier).await?) <= ready(earlier)
-        {
+
+        while Instant::now() < end {
+            let current = input.read_pods(context, cluster, criteria, earlier).await?;
+            if ready(&current) > ready(earlier) {
+                break;
+            }
             tokio::time::sleep((pause / 10).max(MIN_POLL_INTERVAL)).await;
         }
         Ok(())

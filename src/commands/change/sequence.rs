@@ -67,13 +67,18 @@ impl Change<'_> {
                 else {
                     return Ok(());
                 };
+
                 journals.switch_to(approved.plan());
                 let opened = Box::pin(journals.open(approved.plan().clone(), None)).await;
                 let journal = opened.map_err(|error| {
                     between_runs(journal_failure(&error), last.as_ref(), location)
                 })?;
                 last = Some(approved.plan().clone());
-                deadline = deadline.or(self.args.timeout.map(|timeout| Instant::now() + timeout));
+
+                // `--timeout` counts from the start of the first run.
+                if deadline.is_none() {
+                    deadline = self.args.timeout.map(|timeout| Instant::now() + timeout);
+                }
                 let timeout =
                     deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
                 let change = Change {
@@ -86,18 +91,19 @@ impl Change<'_> {
                 Box::pin(change.run_steps(&approved, journal, journals, interrupt)).await?;
             }
         };
-        // Also between two runs, so that no signal is lost.
+
+        // Signals are also handled between two runs, so that none is lost.
         let listened = tokio::select! {
             biased;
             result = Box::pin(all) => return result,
             listened = interrupt.listen(|| ()) => listened,
         };
         listened?;
-        let hint = last.map(|plan| resume_hint(&plan.workload, location));
-        Err(hint.into_iter().fold(
-            Failure::new(FailureKind::Interrupted, "stopped immediately"),
-            Failure::hint,
-        ))
+        let mut failure = Failure::new(FailureKind::Interrupted, "stopped immediately");
+        if let Some(plan) = last {
+            failure = failure.hint(resume_hint(&plan.workload, location));
+        }
+        Err(failure)
     }
 
     /// Waits until the next run may start; `None` if none remains.
@@ -128,6 +134,7 @@ impl Change<'_> {
                 }
                 Next::Wait { refusal, .. } => refusal,
             };
+
             let first = refusal.objections.first();
             let reason = format!(
                 "waiting: {}",
@@ -135,9 +142,11 @@ impl Change<'_> {
             );
             // The values in a reason change constantly, so each rule gets one line.
             let rule = Some(first.map(|first| first.rule));
-            if started.elapsed() >= BRIEF_WAIT && std::mem::replace(&mut reported, rule) != rule {
+            if started.elapsed() >= BRIEF_WAIT && reported != rule {
+                reported = rule;
                 ui.status(&reason);
             }
+
             let _progress = ui.progress(&reason);
             let pause = (started.elapsed() / 5).clamp(*WAIT_INTERVAL.start(), *WAIT_INTERVAL.end());
             unless_interrupted(interrupt, runs.pause(pause)).await?;
@@ -165,7 +174,8 @@ pub(in crate::commands) async fn unless_interrupted<T>(
     }
 }
 
-/// Converts the reason against the next run, if the `last` one has changed the cluster.
+/// Turns the failure to start a run into a stop of its sequence, if the `last` run has already
+/// changed the cluster.
 fn between_runs(failure: Failure, last: Option<&Plan>, location: JournalLocation) -> Failure {
     let Some(Plan {
         part_of: Some(sequence),
@@ -175,6 +185,7 @@ fn between_runs(failure: Failure, last: Option<&Plan>, location: JournalLocation
     else {
         return failure;
     };
+
     let message = format!(
         "the {} stopped between two actions: {}",
         sequence.noun(),
@@ -185,18 +196,18 @@ fn between_runs(failure: Failure, last: Option<&Plan>, location: JournalLocation
     } else {
         FailureKind::Stopped
     };
-    // Such an objection names another command to continue with.
+    // An objection of `Rule::Changed` names another command than `resume` to continue with.
     let is_outdated = failure
         .objections
         .iter()
-        .any(|one| one.rule == Rule::Changed);
-    let hint = (!is_outdated).then(|| resume_hint(workload, location));
-    hint.into_iter().fold(
-        Failure {
-            kind,
-            message,
-            ..failure
-        },
-        Failure::hint,
-    )
+        .any(|objection| objection.rule == Rule::Changed);
+    let failure = Failure {
+        kind,
+        message,
+        ..failure
+    };
+    if is_outdated {
+        return failure;
+    }
+    failure.hint(resume_hint(workload, location))
 }

@@ -19,11 +19,8 @@ impl Change<'_> {
         if let Some(snapshots) = self.snapshots(&plan, plan.id.clone()).await? {
             plan.phases.splice(..0, snapshots.phases);
             plan.notes.extend(snapshots.notes);
-            plan.interim_notes.extend(
-                [snapshots.summary]
-                    .into_iter()
-                    .chain(snapshots.interim_notes),
-            );
+            plan.interim_notes.push(snapshots.summary);
+            plan.interim_notes.extend(snapshots.interim_notes);
         }
         Ok(plan)
     }
@@ -46,8 +43,9 @@ impl Change<'_> {
         if !self.snapshot {
             return Ok(None);
         }
-        // Of all members, also if one is changed: a snapshot has a role, and may be a second
-        // primary beside newer volumes.
+
+        // All members get snapshots, even if the plan changes only one. The data includes the role,
+        // so a single restored volume could start as a second primary.
         let claims = plan.claims.clone();
         let refuse = |why: String| {
             Failure::refused(why).hint("take a backup in another way, and omit --snapshot")

@@ -34,12 +34,8 @@ impl Rolling<'_> {
         snapshot: &Snapshot,
         storage: &StorageChange,
     ) -> Result<(), Failure> {
-        let quotas = match storage_quotas(
-            self.change.cluster,
-            &self.workload(snapshot)?.meta.namespace,
-        )
-        .await
-        {
+        let namespace = &self.workload(snapshot)?.meta.namespace;
+        let quotas = match storage_quotas(self.change.cluster, namespace).await {
             Err(why @ ClusterError::Forbidden { .. }) => {
                 self.change
                     .context
@@ -49,13 +45,17 @@ impl Rolling<'_> {
             }
             quotas => quotas?,
         };
+
         let found = planner::check_quotas(
             &self.input.situation(snapshot, self.criteria)?,
             self.restart.rolling.kind,
             storage,
             &quotas,
         );
-        found.map_or(Ok(()), |objection| Err(self.refuse(storage, objection)))
+        match found {
+            Some(objection) => Err(self.refuse(storage, objection)),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn plan_recreation(
@@ -75,6 +75,7 @@ impl Rolling<'_> {
                 "only this machine could create the StatefulSet again after an interruption";
             return Err(Failure::refused(message).hint("omit --journal local, or pass --only-pvcs"));
         }
+
         let set = &WorkloadRef::of(workload);
         let recreation = recreate::read(cluster, set, &storage.volume).await?;
         let competitors =
@@ -121,7 +122,7 @@ impl Rolling<'_> {
         } else {
             member.plan(snapshot).await?
         };
-        // The outline has them once for all members.
+        // The outline shows the summary and the notes once for all members.
         Ok(Plan {
             summary: String::new(),
             notes: Vec::new(),
@@ -152,7 +153,8 @@ impl Rolling<'_> {
 }
 
 impl Change<'_> {
-    /// Keeps the history of a StatefulSet that was recreated. The change is complete without it.
+    /// Keeps the history of a StatefulSet that was recreated. A failure is only a warning, because
+    /// the change itself is complete.
     pub(super) async fn pass_on_journals(&self, journals: &Journals<'_>) {
         let passed_on = async {
             let successor =

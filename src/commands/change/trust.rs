@@ -41,6 +41,7 @@ impl Change<'_> {
         if effects.is_empty() || plan.is_recreation() || journals.is_own(run) {
             return Ok(None);
         }
+
         let reads = planner::scope_reads(effects.iter().copied());
         let snapshot =
             Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
@@ -54,19 +55,23 @@ impl Change<'_> {
                 plan.workload.name
             ))));
         };
+
         let found = planner::out_of_scope(workload, &snapshot, effects.iter().copied());
-        Ok((!found.is_empty()).then(|| {
-            let measured = format!(
-                "run {} was not recorded on this machine, and its journal refers to {}, which may \
-                 not belong to {}",
-                run.plan.id,
-                phrase::list(&found),
-                workload.display()
-            );
-            Rule::Journal
-                .permanent(measured)
-                .hint("if you know who started the run and that it is genuine")
-        }))
+        if found.is_empty() {
+            return Ok(None);
+        }
+
+        let measured = format!(
+            "run {} was not recorded on this machine, and its journal refers to {}, which may not \
+             belong to {}",
+            run.plan.id,
+            phrase::list(&found),
+            workload.display()
+        );
+        let objection = Rule::Journal
+            .permanent(measured)
+            .hint("if you know who started the run and that it is genuine");
+        Ok(Some(objection))
     }
 
     /// Formats a plan that comes from the journal of `run`.

@@ -46,9 +46,11 @@ impl Member<'_> {
                 .await?;
         }
         let name = &self.input.name;
-        plan.notes.extend(self.request.volume.iter().map(|_| {
-            format!("the same command for {name} changes the other members, and then the template")
-        }));
+        if self.request.volume.is_some() {
+            plan.notes.push(format!(
+                "the same command for {name} changes the other members, and then the template"
+            ));
+        }
         Ok(plan)
     }
 
@@ -66,7 +68,8 @@ impl Member<'_> {
         .await
     }
 
-    /// The helper pods have the image of the member, unless another one is given.
+    /// Refuses a copy if the member's image has no shell. The helper pods use that image, unless
+    /// another one is given.
     async fn ensure_shell(
         &self,
         situation: &Situation<'_>,
@@ -75,6 +78,7 @@ impl Member<'_> {
         if relocation.image.is_some() {
             return Ok(());
         }
+
         let probe = Probe {
             id: "shell",
             container: relocation.container.clone(),
@@ -126,15 +130,17 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// The member that becomes the primary first; `None` if this one is no primary, or stays it.
+    /// The member that is promoted before the migration; `None` if the migrated member is not the
+    /// primary, or stays the primary.
     pub(super) fn successor(&self, snapshot: &Snapshot) -> Result<Option<PodName>, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let switches =
-            situation.is_primary(self.pod) && !self.request.overrides.allows(Rule::Primary);
-        Ok(situation
-            .node_of(self.pod)
-            .filter(|_| switches)
-            .and_then(|node| promote::replacement_primary(&situation, self.pod, node)))
+        if !situation.is_primary(self.pod) || self.request.overrides.allows(Rule::Primary) {
+            return Ok(None);
+        }
+        let Some(node) = situation.node_of(self.pod) else {
+            return Ok(None);
+        };
+        Ok(promote::replacement_primary(&situation, self.pod, node))
     }
 
     /// Shows the plan, asks, and runs it.

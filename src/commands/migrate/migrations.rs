@@ -14,8 +14,8 @@ use crate::model::{Objection, Overrides, PodName, Workload};
 use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
 
-/// How long a member that was in the plan may be refused: PDBs and replicas need a moment after the
-/// one before.
+/// How long a confirmed run may be refused before the command stops: PDBs and replicas need a
+/// moment to recover from the previous run.
 pub(in crate::commands) const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The settings that all migrations of a command share.
@@ -141,6 +141,7 @@ impl<'a> Migrations<'a> {
         let input = &self.input(set);
         let member = self.member(input, pod);
         let snapshot = member.read().await?;
+
         // If the migration would be refused, its own plan reports why.
         if let Some(successor) = member.successor(&snapshot)?
             && let Ok(migration) = member.preview(&snapshot).await
@@ -151,24 +152,19 @@ impl<'a> Migrations<'a> {
             self.change.context.ui.status(&format!(
                 "{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"
             ));
-            // Only a switchover that has run lets the migration be planned.
-            let queue = [Task::Switchover(successor), Task::Migration]
-                .into_iter()
-                .take(1 + usize::from(self.change.applies_changes()));
 
-            return self
-                .change
-                .drive(
-                    &mut Tasks {
-                        migrations: self,
-                        set,
-                        pod,
-                        queue: queue.collect(),
-                    },
-                    journals,
-                    interrupt,
-                )
-                .await;
+            let mut queue = VecDeque::from([Task::Switchover(successor)]);
+            // The migration can be planned only after the switchover has run.
+            if self.change.applies_changes() {
+                queue.push_back(Task::Migration);
+            }
+            let mut tasks = Tasks {
+                migrations: self,
+                set,
+                pod,
+                queue,
+            };
+            return self.change.drive(&mut tasks, journals, interrupt).await;
         }
         member.run(set).await
     }
@@ -215,6 +211,7 @@ impl Runs for Tasks<'_> {
                     ..unless_interrupted(interrupt, plan()).await?
                 })
             };
+
             let is_transient = |refusal: &Failure| {
                 !refusal.objections.is_empty()
                     && !refusal.objections.iter().any(Objection::is_lasting)

@@ -131,6 +131,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         request: args.request(),
     };
     let interrupt = &Interrupt::default();
+
     let changes_volumes = args.size.is_some() || args.storage_class.is_some();
     let found = async {
         let (name, pod) = find_target(&args.member, changes_volumes, context, cluster).await?;
@@ -142,17 +143,22 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         found => found?,
     };
-    let storage = changes_volumes
-        .then(|| {
+
+    let storage = if changes_volumes {
+        Some(
             args.template
-                .change(&workload, args.size, args.storage_class.clone())
-        })
-        .transpose()?;
-    let (pod, storage) = match (pod, storage) {
-        (Some(pod), storage) => (pod, storage),
-        (None, Some(storage)) => return args.migrate_all(context, cluster, storage).await,
-        (None, None) => unreachable!("only a change of volumes accepts a StatefulSet"),
+                .change(&workload, args.size, args.storage_class.clone())?,
+        )
+    } else {
+        None
     };
+    let Some(pod) = pod else {
+        let Some(storage) = storage else {
+            unreachable!("only a change of volumes accepts a StatefulSet");
+        };
+        return args.migrate_all(context, cluster, storage).await;
+    };
+
     migrations.request = Migrate {
         volume: storage.map(|storage| storage.volume),
         may_stay: changes_volumes,
@@ -186,6 +192,7 @@ impl Args {
                 "--to needs one member: all members stay on their nodes",
             ));
         }
+
         let rolling = RollingArgs {
             max_lag: Size(DEFAULT_MAX_LAG_BYTES),
             step_timeout: None,
@@ -197,7 +204,8 @@ impl Args {
         };
         rolling
             .change_storage(
-                (context, cluster),
+                context,
+                cluster,
                 self.allow.overrides(),
                 RestartKind::Migration,
                 storage,
@@ -210,22 +218,21 @@ impl Args {
 async fn as_node(word: &str, cluster: &Cluster) -> Option<Failure> {
     let node = parse_node(word);
     let drain = |flag| kubectl(&format!("stateful drain {{}}{flag}"), &[&node]);
-    cluster
-        .names::<Node>(&Scope::All)
-        .await
-        .ok()?
-        .contains(&node.0)
-        .then(|| {
-            Failure::new(
-                FailureKind::Usage,
-                format!("{node} is a node, and `migrate` moves a member"),
-            )
-            .hint(format!("for a reboot: `{}`", drain("")))
-            .hint(format!(
-                "to move all data off it: `{}`",
-                drain(" --for-good")
-            ))
-        })
+    let nodes = cluster.names::<Node>(&Scope::All).await.ok()?;
+    if !nodes.contains(&node.0) {
+        return None;
+    }
+    Some(
+        Failure::new(
+            FailureKind::Usage,
+            format!("{node} is a node, and `migrate` moves a member"),
+        )
+        .hint(format!("for a reboot: `{}`", drain("")))
+        .hint(format!(
+            "to move all data off it: `{}`",
+            drain(" --for-good")
+        )),
+    )
 }
 
 /// Finds the StatefulSet that a word names, and the member unless it names all of them.
@@ -240,7 +247,8 @@ pub(super) async fn find_target(
         .is_some_and(|(kind, end)| kind.starts_with("pod") || parse_ordinal(end).is_some());
     if accepts_all && !has_ordinal {
         let (name, pod) = find_member(word, context, cluster).await?;
-        // Otherwise it is a member that was removed, and may still have old volumes.
+        // A name like `db-3` that is not found may be a member that was removed, and still has old
+        // volumes.
         if parse_member(word).is_err() || find_workload(&name, context, cluster).await.is_ok() {
             return Ok((name, pod));
         }
@@ -260,21 +268,17 @@ pub(super) fn parse_member(word: &str) -> Result<(WorkloadName, u32), Failure> {
         .find_map(|kind| word.strip_prefix(kind))
         .unwrap_or(word);
     let parts = plain.rsplit_once('/').or_else(|| plain.rsplit_once('-'));
-    let found = parts
-        .and_then(|(name, ordinal)| Some((name, parse_ordinal(ordinal)?)))
-        .filter(|(name, _)| !name.is_empty());
-    found
-        .map(|(name, ordinal)| (WorkloadName(name.to_owned()), ordinal))
-        .ok_or_else(|| {
-            Failure::new(
-                FailureKind::Usage,
-                format!("`{word}` is not a pod of a StatefulSet"),
-            )
-            .hint(
-                "pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as \
-                 db/2",
-            )
-        })
+    if let Some((name, ordinal)) = parts
+        && let Some(ordinal) = parse_ordinal(ordinal)
+        && !name.is_empty()
+    {
+        return Ok((WorkloadName(name.to_owned()), ordinal));
+    }
+
+    let message = format!("`{word}` is not a pod of a StatefulSet");
+    Err(Failure::new(FailureKind::Usage, message).hint(
+        "pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as db/2",
+    ))
 }
 
 #[cfg(test)]

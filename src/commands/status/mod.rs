@@ -83,7 +83,12 @@ pub struct Args {
     #[command(flatten)]
     probes: ProbeArgs,
     /// Report replicas whose lag exceeds this size, in bytes
-    #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        value_parser = parse_size,
+        default_value_t = Size(DEFAULT_MAX_LAG_BYTES)
+    )]
     max_lag: Size,
     /// Exit with code 8 unless something is selected, and all of it was examined and is well;
     /// implies --probe
@@ -93,7 +98,13 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["from", "watch", "output", "no_probe", "check"])]
     wait: bool,
     /// Time after which --wait ends with exit code 8
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, requires = "wait")]
+    #[arg(
+        long,
+        value_name = "TIME",
+        default_value = "10m",
+        value_parser = parse_duration,
+        requires = "wait"
+    )]
     timeout: Duration,
     /// Print only the rows of the table
     #[arg(long)]
@@ -142,12 +153,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if let Some(path) = &view.args.from {
         return view.show_from_file(path);
     }
+
     let cluster = Cluster::connect(&context.connect).await?;
     // Other meanings are looked up only after a miss, which saves the usual call a request.
     let missing = match Box::pin(view.show_from_cluster(&cluster)).await {
         Err(failure) if failure.kind == FailureKind::Usage && !view.names.is_empty() => failure,
         result => return result,
     };
+
     let names = find_all(&view.args.names, context, &cluster).await?;
     if names == view.names {
         return Err(if let [name] = &names[..] {
@@ -207,6 +220,7 @@ impl<'a> StatusView<'a> {
         if self.args.wait {
             return self.wait(cluster).await;
         }
+
         self.cluster = Some(cluster.display().clone());
         let collected = self.collect(cluster, Draft::OnTerminal).await?;
         let incomplete = collected
@@ -218,7 +232,7 @@ impl<'a> StatusView<'a> {
 
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
         let request = self.read_request(cluster);
-        // It would write into the frame of a watch.
+        // A progress line would be drawn into the screen of `--watch`.
         let progress = if self.args.watch {
             Progress::none()
         } else {
@@ -235,6 +249,7 @@ impl<'a> StatusView<'a> {
         .await;
         self.report_deleted_sets(cluster, &collected).await?;
         let mut collected = collected?;
+
         // JSON has commands, which an unfinished run may block.
         if self.reads_details() || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
             journal::read_unfinished(
@@ -245,6 +260,7 @@ impl<'a> StatusView<'a> {
             )
             .await;
         }
+
         let draft = match draft {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,
             Draft::Never => None,
@@ -266,6 +282,7 @@ impl<'a> StatusView<'a> {
             .await?;
         }
         drop(progress);
+
         let traffic = cluster.traffic();
         self.context.ui.detail(&format!(
             "{} requests, {} bytes received",
@@ -287,27 +304,21 @@ impl<'a> StatusView<'a> {
                     .context
                     .deleted_by_runs(cluster, &self.context.namespaces.scope(cluster))
                     .await;
-                return deleted
-                    .iter()
-                    .find(|set| self.names.contains(&set.name))
-                    .map_or(Ok(()), |set| Err(no_controller(set)));
+                if let Some(set) = deleted.iter().find(|set| self.names.contains(&set.name)) {
+                    return Err(no_controller(set));
+                }
             }
             Ok(Collected { snapshot, .. }) => {
                 let orphaned = snapshot
                     .pods
                     .iter()
                     .filter(|pod| pod.meta.owners.is_empty());
-                for namespace in orphaned
-                    .map(|pod| pod.meta.namespace.clone())
-                    .collect::<BTreeSet<_>>()
-                {
-                    for missing in self
-                        .context
-                        .deleted_by_runs(cluster, &Scope::One(namespace))
-                        .await
-                        .iter()
-                        .map(no_controller)
-                    {
+                let namespaces: BTreeSet<_> =
+                    orphaned.map(|pod| pod.meta.namespace.clone()).collect();
+                for namespace in namespaces {
+                    let scope = Scope::One(namespace);
+                    for set in self.context.deleted_by_runs(cluster, &scope).await {
+                        let missing = no_controller(&set);
                         self.context.ui.warn(&format!(
                             "{}; {}",
                             missing.message,
@@ -352,8 +363,11 @@ impl<'a> StatusView<'a> {
     }
 
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
-        let skip_reason = (!self.reads_details())
-            .then_some("not queried for a list of StatefulSets (use --probe)");
+        let skip_reason = if self.reads_details() {
+            None
+        } else {
+            Some("not queried for a list of StatefulSets (use --probe)")
+        };
         ReadRequest {
             scope: if self.node.is_some() {
                 self.context.namespaces.widest_scope()
@@ -381,17 +395,17 @@ impl<'a> StatusView<'a> {
             .retain(|workload| scope.covers(&workload.meta.namespace));
         group_by_objects(&mut contents.snapshot);
         group_by_links(&mut contents.snapshot, &self.criteria());
+
         let sets = &contents.snapshot.workloads;
         let existing: Vec<String> = sets
             .iter()
             .map(|workload| workload.meta.name.clone())
             .collect();
         let mut names = self.names.clone();
-        for name in self
-            .names
-            .iter()
-            .filter(|name| !sets.iter().any(|set| set.is_called(name)))
-        {
+        for name in &self.names {
+            if sets.iter().any(|set| set.is_called(name)) {
+                continue;
+            }
             let (others, _) = other_meanings(sets, name);
             if others.is_empty() {
                 let message = not_found_message(name, &scope, &existing, &contents.snapshot.pods);
@@ -399,6 +413,7 @@ impl<'a> StatusView<'a> {
             }
             names.extend(others);
         }
+
         contents
             .snapshot
             .select(|set| names.is_empty() || names.iter().any(|name| set.is_called(name)));
@@ -421,9 +436,9 @@ impl<'a> StatusView<'a> {
             }
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
-        if !self.args.check
-            || doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty()
-        {
+
+        let is_well = doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty();
+        if !self.args.check || is_well {
             return Ok(());
         }
         for doubt in doubts {
@@ -433,11 +448,10 @@ impl<'a> StatusView<'a> {
     }
 
     fn nothing_found(&self) -> String {
-        let with = self
-            .args
-            .selector
-            .as_ref()
-            .map_or(String::new(), |labels| format!(" with labels {labels}"));
+        let with = match &self.args.selector {
+            Some(labels) => format!(" with labels {labels}"),
+            None => String::new(),
+        };
         match (
             self.context.namespaces.explicit_namespace(),
             self.context.namespaces.all_namespaces,
@@ -470,8 +484,11 @@ impl<'a> StatusView<'a> {
             .databases()
             .into_iter()
             .map(|sets| Report::of_sets(analysis.database(&sets).sets));
-        let databases = databases
-            .inspect(|reports| doubts.extend(self.args.check.then(|| doubt(reports)).flatten()));
+        let databases = databases.inspect(|reports| {
+            if self.args.check {
+                doubts.extend(doubt(reports));
+            }
+        });
         let wide = if self.args.output == Some(Output::Wide) {
             Width::Wide
         } else {
@@ -483,13 +500,18 @@ impl<'a> StatusView<'a> {
         };
         let unexpected =
             |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
-        if let (Some(node), None | Some(Output::Wide)) = (&self.node, self.args.output) {
+
+        if let Some(node) = &self.node
+            && matches!(self.args.output, None | Some(Output::Wide))
+        {
+            // The reports are not shown, but making them collects the doubts.
             databases.for_each(drop);
             return Ok((
                 view::drain::members(&self.members_on(snapshot, node), screen),
                 doubts,
             ));
         }
+
         if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
             let lines: Vec<Line> = databases
                 .map(|reports| Line::of(&Report::of_database(&reports)))
@@ -506,6 +528,7 @@ impl<'a> StatusView<'a> {
             };
             return Ok((text, doubts));
         }
+
         let mut reports: Vec<Report> = Vec::new();
         for mut sets in databases {
             advise::check_commands(
@@ -593,18 +616,17 @@ impl<'a> StatusView<'a> {
                 let stamp = self.stamp();
                 let mut collecting = std::pin::pin!(self.collect(cluster, Draft::Never));
                 let collected = loop {
-                    match (
-                        tokio::time::timeout(WATCH_STALE_AFTER, &mut collecting).await,
-                        &last,
-                    ) {
-                        (Ok(collected), _) => break collected,
-                        // Only a terminal can be redrawn; in a pipe, each screen follows the one
-                        // before.
-                        (Err(_), Some(last)) if self.context.ui.is_terminal() => {
-                            let (Written::All | Written::ReaderGone) = redraw
-                                .draw(&stale_screen("no response yet", last), &self.stamp())?;
-                        }
-                        (Err(_), Some(_) | None) => {}
+                    let waited = tokio::time::timeout(WATCH_STALE_AFTER, &mut collecting).await;
+                    if let Ok(collected) = waited {
+                        break collected;
+                    }
+                    // Only a terminal can be redrawn; in a pipe, each screen follows the one
+                    // before.
+                    if let Some(last) = &last
+                        && self.context.ui.is_terminal()
+                    {
+                        let (Written::All | Written::ReaderGone) =
+                            redraw.draw(&stale_screen("no response yet", last), &self.stamp())?;
                     }
                 };
                 let screen = self.render_watch_screen(collected, &stamp, &mut last)?;
@@ -642,12 +664,13 @@ impl<'a> StatusView<'a> {
                 let mut first_usage = last.take().map(|last| last.first_usage).unwrap_or_default();
                 for usage in &mut collected.snapshot.usage {
                     match first_usage.iter().find(|first| {
-                        (&first.namespace, &first.claim) == (&usage.namespace, &usage.claim)
+                        first.namespace == usage.namespace && first.claim == usage.claim
                     }) {
                         Some(first) => usage.seconds_until_full = usage.extrapolate(first),
                         None => first_usage.push(usage.clone()),
                     }
                 }
+
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
                 let text = if text.is_empty() {
                     format!("{}\n", self.nothing_found())

@@ -15,7 +15,7 @@ use crate::phrase::{self, few, kubectl};
 use crate::ui::Written;
 use crate::view::text;
 
-/// The shortest pause between two reads. After a slow one, the pause is as long as that.
+/// The shortest pause between two reads. After a slower read, the pause is as long as the read.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The name under which an error of the API server is printed.
@@ -41,7 +41,8 @@ impl StatusView<'_> {
                     return Err(Failure::new(FailureKind::Findings, self.nothing_found()));
                 }
                 Ok(mut collected) => {
-                    // Few pipelines may ask kubelets, and members are in sync without that.
+                    // Few CI pipelines have the permission to query kubelets, and the usage of
+                    // volumes does not decide whether members are in sync.
                     collected
                         .snapshot
                         .gaps
@@ -51,13 +52,14 @@ impl StatusView<'_> {
                     awaited
                 }
                 Err(failure) if last.is_empty() => return Err(failure),
-                Err(failure) => last
-                    .clone()
-                    .into_iter()
-                    .chain([(CLUSTER.to_owned(), Some(failure.message))])
-                    .collect(),
+                Err(failure) => {
+                    let mut awaited = last.clone();
+                    awaited.insert(CLUSTER.to_owned(), Some(failure.message));
+                    awaited
+                }
             };
             self.print_changes(&last, &awaited)?;
+
             let waiting: Vec<&String> = awaited
                 .iter()
                 .filter(|(_, why)| why.is_some())
@@ -75,10 +77,13 @@ impl StatusView<'_> {
                     phrase::duration(self.args.timeout.as_secs()),
                     few(&waiting)
                 );
-                return Err(hint
-                    .into_iter()
-                    .fold(Failure::new(FailureKind::Findings, message), Failure::hint));
+                let mut failure = Failure::new(FailureKind::Findings, message);
+                if let Some(hint) = hint {
+                    failure = failure.hint(hint);
+                }
+                return Err(failure);
             }
+
             last = awaited;
             tokio::time::sleep_until(
                 deadline.min(Instant::now() + started.elapsed().max(INTERVAL)),
@@ -100,8 +105,8 @@ impl StatusView<'_> {
             let reports = Report::of_sets(analysis.database(&sets).sets);
             let first: &Workload = sets[0];
             let mut report = Report::of_database(&reports).into_owned();
-            // No wait mends a precaution, and a drain causes some: members that moved now share a
-            // node.
+            // Precautions are ignored, because waiting does not end them. A drain even causes some:
+            // members that have moved may share a node.
             report
                 .findings
                 .retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
@@ -112,6 +117,7 @@ impl StatusView<'_> {
                     .findings
                     .retain(|finding| finding.code != Code::VolumeNodeCordoned);
             }
+
             let why = report
                 .doubt()
                 .or_else(|| self.situation(snapshot, first)?.out_of_sync());
@@ -123,7 +129,9 @@ impl StatusView<'_> {
                     kubectl("stateful status {} -n {}", &[&name, namespace])
                 )
             };
-            hint = hint.or_else(|| why.is_some().then(status));
+            if hint.is_none() && why.is_some() {
+                hint = Some(status());
+            }
             awaited.insert(format!("{namespace}/{name}"), why);
         }
         (awaited, hint)
