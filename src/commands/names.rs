@@ -122,7 +122,7 @@ pub(super) async fn look_elsewhere(
     let all = all.inspect_err(|why| {
         context
             .ui
-            .detail(&format!("other namespaces are unknown ({why})"))
+            .detail(&format!("other namespaces are unknown ({why})"));
     });
     let sets = all.unwrap_or_default().workloads;
 

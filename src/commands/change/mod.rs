@@ -282,7 +282,7 @@ impl Change<'_> {
             let work = Box::pin(execute(approved, &run, &target, &mut journal, &options));
             let on_first_signal = || {
                 progress
-                    .set("stopping: no further step will start (Ctrl-C again to stop immediately)")
+                    .set("stopping: no further step will start (Ctrl-C again to stop immediately)");
             };
             tokio::select! {
                 outcome = work => outcome,

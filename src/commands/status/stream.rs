@@ -25,7 +25,7 @@ impl StatusView<'_> {
             loop {
                 match self.collect(cluster, Draft::Never).await {
                     Err(failure) if last.is_some() => {
-                        ui.warn(&format!("{} (retrying)", failure.message))
+                        ui.warn(&format!("{} (retrying)", failure.message));
                     }
                     collected => {
                         let document =

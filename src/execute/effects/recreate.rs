@@ -238,7 +238,7 @@ impl Recreator<'_> {
             // A StatefulSet with the old template is better than none. The resize reports the old
             // template at its end.
             Err(error) if !error.is_outcome_unknown() => {
-                self.create(&old, RequestMode::Apply).await?
+                self.create(&old, RequestMode::Apply).await?;
             }
             created => created?,
         }

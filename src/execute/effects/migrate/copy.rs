@@ -496,7 +496,7 @@ impl VolumeCopy<'_> {
                 request.as_bytes(),
                 |line| match serde_json::from_str(line) {
                     Ok(Event::Failed { kind, message }) => {
-                        failed = Some(SessionError::Mover(kind, message))
+                        failed = Some(SessionError::Mover(kind, message));
                     }
                     Ok(event) => on_line(&event),
                     Err(_) => unparsed = Some(line.to_owned()),
@@ -547,11 +547,11 @@ impl From<SessionError> for SendError {
     fn from(failed: SessionError) -> Self {
         match failed {
             SessionError::Cluster(error) => error.into(),
-            SessionError::Lost(why) => Self::OutcomeUnknown(why),
             SessionError::Mover(FaultKind::Changing, why) => Self::Refused(format!(
                 "something still writes to the volume after its pod has ended: {why}"
             )),
-            SessionError::Mover(
+            SessionError::Lost(why)
+            | SessionError::Mover(
                 FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io,
                 why,
             ) => Self::OutcomeUnknown(why),

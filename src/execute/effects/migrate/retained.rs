@@ -202,7 +202,7 @@ impl Migration<'_> {
             let reason_to_retain = self.reason_to_retain(relocated, &volume).await?;
             match (static_policy, reason_to_retain) {
                 (Some(policy), _) if !has_copy => {
-                    self.return_static_volume(&volume, policy).await?
+                    self.return_static_volume(&volume, policy).await?;
                 }
                 (_, Some(data)) => self.retain(&volume, data).await?,
                 (None, None) if is_target_ready && volume.phase() != "Failed" => {
