@@ -436,7 +436,7 @@ impl DrainCommand<'_> {
             plans.push(member.plan(snapshot).await?);
         } else {
             let now = (change.context.now)();
-            plans.extend(planner::evict(&situation, departure, (run_id(now), now)));
+            plans.extend(planner::evict(&situation, departure, run_id(now), now));
         }
         plans
             .into_iter()
@@ -450,7 +450,8 @@ impl DrainCommand<'_> {
         Ok(planner::cordon(
             &situation,
             &self.settings.node,
-            (run_id(now), now),
+            run_id(now),
+            now,
         ))
     }
 

@@ -209,7 +209,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             overrides: args.allow.overrides(),
             step_timeout: step_timeout.map(to_timeout),
         };
-        let plan = resize_containers(&situation, &request, &sizes, (run_id(now), now))
+        let plan = resize_containers(&situation, &request, &sizes, run_id(now), now)
             .map_err(|refusal| change.refusal_failure(&refusal))?;
         let hint = "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; \
                     `rollout` applies any template";

@@ -1,9 +1,11 @@
 //! What the members of one database need before their node goes down.
 //!
 //! ```text
-//! switch over   from each primary or leader on the node to a member elsewhere; the old primary restarts there as a replica
+//! switch over   from each primary or leader on the node to a member elsewhere; the old primary
+//!        restarts there as a replica
 //! cordon        only now, because that restart may need a new pod on the node
-//! evict         each member: it starts on another node if its volumes allow that, and otherwise waits for its own
+//! evict         each member: it starts on another node if its volumes allow that, and otherwise
+//!               waits for its own
 //! ```
 //!
 //! Each is a run of its own, and what remains always follows from the state of the cluster.
@@ -46,15 +48,15 @@ pub struct Drain {
 #[serde(rename_all = "camelCase")]
 pub struct Departure {
     pub member: PodName,
-    /// As the engine calls it; `None` if it is unknown.
+    /// The role in the engine's terms; `None` if it is unknown.
     pub role: Option<String>,
     /// The switchover that comes first.
     pub switchover: Option<Switchover>,
     pub way: Way,
     pub clients: Clients,
-    /// The reasons why it cannot leave.
+    /// The reasons why the member cannot leave the node.
     pub objections: Vec<Objection>,
-    /// Those that are overridden.
+    /// The objections that are overridden.
     pub accepted: Vec<Accepted>,
 }
 
@@ -122,7 +124,8 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
             .as_ref()
             == Some(node)
     };
-    let (mut departures, mut stopped) = (Vec::new(), Vec::new());
+    let mut departures = Vec::new();
+    let mut stopped = Vec::new();
     for row in situation.database.rows.iter().rev().filter(is_on_node) {
         let way = way(situation, row, request);
         let (switchover, mut objections) = match switchover(situation, row, way, request) {
@@ -138,17 +141,24 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
                 &stopped,
             ));
         }
+
         let (accepted, objections) = match request.overrides.accept(objections) {
             Ok(accepted) => (accepted, Vec::new()),
-            // They usually all follow from that.
-            Err(remaining) => (
-                Vec::new(),
-                check_other_nodes(situation, node).map_or(remaining, |one| vec![one]),
-            ),
+            Err(remaining) => match check_other_nodes(situation, node) {
+                // A member that waits for another node usually causes all other objections.
+                Some(cause) => (Vec::new(), vec![cause]),
+                None => (Vec::new(), remaining),
+            },
         };
         if way == Way::Stop && objections.is_empty() {
-            stopped.push(switchover.as_ref().map_or(&row.pod, |one| &one.to).clone());
+            stopped.push(
+                switchover
+                    .as_ref()
+                    .map_or(&row.pod, |switchover| &switchover.to)
+                    .clone(),
+            );
         }
+
         departures.push(Departure {
             member: row.pod.clone(),
             role: role(situation, row),
@@ -173,10 +183,10 @@ fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objec
         let other = situation
             .pinned_node_of(&row.pod)
             .filter(|other| other != node)?;
-        situation
-            .node(&other)?
-            .unschedulable
-            .then_some((&row.pod, other))
+        if !situation.node(&other)?.unschedulable {
+            return None;
+        }
+        Some((&row.pod, other))
     })?;
     let command = kubectl(
         "uncordon {} && kubectl stateful status -n {} --wait",
@@ -197,14 +207,12 @@ fn role(situation: &Situation<'_>, row: &Row) -> Option<String> {
         .topology
         .member(&row.pod)
         .is_some_and(|member| member.is_leader);
-    Some(
-        if is_leader && *role == Role::Peer {
-            "leader"
-        } else {
-            role.word()
-        }
-        .to_owned(),
-    )
+    let word = if is_leader && *role == Role::Peer {
+        "leader"
+    } else {
+        role.word()
+    };
+    Some(word.to_owned())
 }
 
 fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
@@ -247,6 +255,7 @@ fn switchover(
     {
         return Ok(None);
     }
+
     match best_candidate(situation, row, request) {
         // The others elect a new leader by themselves.
         Err(_) if !has_replicas || request.overrides.allows(Rule::Primary) => Ok(None),
@@ -272,30 +281,34 @@ fn best_candidate(
     request: &Drain,
 ) -> Result<Switchover, Vec<Objection>> {
     let own = situation.of_set(situation.set_of(from.pod.as_str()));
-    let (situation, promote) = (
-        own.as_ref().unwrap_or(situation),
-        request.switchover(&from.pod),
-    );
+    let situation = own.as_ref().unwrap_or(situation);
+    let promote = request.switchover(&from.pod);
     let mut found = candidates(situation, &promote).map_err(|refusal| refusal.objections)?;
-    found.retain(|one| {
-        one.row.node.as_ref() != Some(&request.node)
+    found.retain(|candidate| {
+        candidate.row.node.as_ref() != Some(&request.node)
             && (!situation.is_sharded()
-                || replicas_of(situation, from).any(|replica| replica.pod == one.row.pod))
+                || replicas_of(situation, from).any(|replica| replica.pod == candidate.row.pod))
     });
-    // Not by lag, which changes constantly.
-    found.sort_by_key(|one| {
+
+    // The order ignores the lag, which changes constantly.
+    found.sort_by_key(|candidate| {
         (
-            !one.is_eligible(),
-            !matches!(one.row.sync, Some(SyncState::Sync | SyncState::Quorum)),
-            one.row.ordinal,
+            !candidate.is_eligible(),
+            !matches!(
+                candidate.row.sync,
+                Some(SyncState::Sync | SyncState::Quorum)
+            ),
+            candidate.row.ordinal,
         )
     });
+
     let none =
         || vec![Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod))];
     let best = found.into_iter().next().ok_or_else(none)?;
     if !best.is_eligible() {
         return Err(best.objections);
     }
+
     let is_exchange =
         plan_parts(situation, &best.row.pod, &promote).is_ok_and(|parts| parts.exchange.is_some());
     Ok(Switchover {
@@ -325,7 +338,9 @@ fn check_departure(
     {
         return vec![Rule::NotRead.unknown(gap.to_string())];
     }
-    let (node, pod) = (&request.node, &row.pod);
+
+    let node = &request.node;
+    let pod = &row.pod;
     match way {
         Way::Stopped if request.for_good => {
             let measured = format!("{pod} is down, and its volume is on {node}");
@@ -352,18 +367,17 @@ fn check_departure(
         }
         Way::Stop | Way::Move => {
             let mut found = check_eviction(situation, row, way == Way::Move, switchover.is_some());
-            // The old primary takes the place of its successor, and is then as safe to stop as that
-            // one is now.
-            let successor = situation
-                .database
-                .rows
-                .iter()
-                .filter(|other| switchover.is_some_and(|one| one.to == other.pod));
+            // The old primary takes the place of its successor, so it will be as safe to stop as
+            // the successor is now.
+            let successor =
+                situation.database.rows.iter().filter(|other| {
+                    switchover.is_some_and(|switchover| switchover.to == other.pod)
+                });
             let of_successor =
                 successor.flat_map(|other| check_eviction(situation, other, true, false));
-            found.extend(
-                of_successor.filter(|one| !concerns_new_pod(one.rule) && one.rule != Rule::Pdb),
-            );
+            found.extend(of_successor.filter(|objection| {
+                !concerns_new_pod(objection.rule) && objection.rule != Rule::Pdb
+            }));
             found
         }
     }
@@ -378,16 +392,21 @@ fn check_eviction(
 ) -> Vec<Objection> {
     let mut found = check_stop(situation, row, Disruption::Move, is_demoted_first);
     if situation.engine.is_generic() {
-        // Nothing is known that `kubectl drain` would not know, and of two members none could ever
-        // stop with a quorum left.
+        // Without an engine, no more is known than to `kubectl drain`. With two members, the quorum
+        // rule would never let either of them stop.
         let is_pair = situation.database.rows.len() == 2;
-        found.retain(|one| {
-            one.rule != Rule::RoleUnconfirmed && !(is_pair && one.rule == Rule::Quorum)
+        found.retain(|objection| {
+            objection.rule != Rule::RoleUnconfirmed && !(is_pair && objection.rule == Rule::Quorum)
         });
     }
+
     let keeps_writes =
         moves || is_demoted_first || situation.is_alone() || !situation.is_primary(&row.pod);
-    if !keeps_writes && found.iter().all(|one| one.rule != Rule::Primary) {
+    if !keeps_writes
+        && found
+            .iter()
+            .all(|objection| objection.rule != Rule::Primary)
+    {
         let measured = format!("{} is the primary, and no other node can run it", row.pod);
         found.push(
             Rule::Primary
@@ -409,22 +428,26 @@ fn check_together(
     if stopped.is_empty() || row.node.is_none() {
         return Vec::new();
     }
+
     let mut topology = situation.topology.clone();
     let copies = topology.parts.iter_mut().flat_map(|part| &mut part.copies);
     for copy in copies.filter(|copy| copy.pod.as_ref().is_some_and(|pod| stopped.contains(pod))) {
         copy.state = CopyState::Unavailable;
     }
-    let member = switchover.map_or(&row.pod, |one| &one.to);
+
+    let member = switchover.map_or(&row.pod, |switchover| &switchover.to);
     let is_replica = topology
         .member(member)
-        .is_some_and(|one| one.role == Known::Value(Role::Replica));
-    let shortages = engine::blockers(&topology, member).into_iter().map(|one| {
-        if one.rule == Rule::LastCopy && is_replica {
-            one.under(Rule::LastReplica)
-        } else {
-            one
-        }
-    });
+        .is_some_and(|member| member.role == Known::Value(Role::Replica));
+    let shortages = engine::blockers(&topology, member)
+        .into_iter()
+        .map(|objection| {
+            if objection.rule == Rule::LastCopy && is_replica {
+                objection.under(Rule::LastReplica)
+            } else {
+                objection
+            }
+        });
     let pdbs = situation
         .sets
         .iter()
@@ -443,17 +466,17 @@ fn check_together(
         "first move it to another node: `{}`",
         migrate_command(situation, &row.pod)
     );
-    let together = |one: Objection| {
+    let together = |objection: Objection| {
         let measured = format!(
             "{} would be down together with {}: {}",
             row.pod,
             list(stopped),
-            one.measured
+            objection.measured
         );
         Objection {
             measured,
             about: None,
-            ..one
+            ..objection
         }
         .hint(&hint)
     };
@@ -495,7 +518,8 @@ fn clients(
 pub fn cordon(
     situation: &Situation<'_>,
     node: &NodeName,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Option<Plan> {
     let found = ObjectRef::of(
         &situation
@@ -527,7 +551,8 @@ pub fn cordon(
 pub fn evict(
     situation: &Situation<'_>,
     departure: &Departure,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Option<Plan> {
     let member = &departure.member;
     let situation = &situation.of_set(situation.set_of(member.as_str()))?;
@@ -539,7 +564,7 @@ pub fn evict(
     let moves = departure.way == Way::Move;
     let replacement = Replacement {
         as_primary: departure.switchover.is_none() && is_primary(situation, row),
-        // One that did not work here may not work there.
+        // A member that is not ready now may not become ready on another node either.
         is_awaited: moves && row.state == PodState::Ready,
         safe_to: |pod, state| SafeTo::Evict { pod, state },
     };
@@ -579,6 +604,7 @@ pub(super) fn recheck(
             pod.name
         ))];
     };
+
     let mut found = check_eviction(
         situation,
         row,
@@ -588,8 +614,11 @@ pub(super) fn recheck(
     if state == PlannedState::Drained {
         // The engine's first steps have changed its settings, or taken the member out of service.
         let is_out = row.role == Known::Value(Role::Detached);
-        found.retain(|one| one.rule != Rule::Allocation && (!is_out || concerns_new_pod(one.rule)));
+        found.retain(|objection| {
+            objection.rule != Rule::Allocation && (!is_out || concerns_new_pod(objection.rule))
+        });
     }
+
     if is_primary(situation, row) && state != PlannedState::Primary {
         let measured = format!("{} has become the primary", row.pod);
         found.push(

@@ -40,6 +40,7 @@ pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
 
 /// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where
 /// this program then owns the field.
+/// <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
 pub(super) const HELM_UPGRADE: &str =
     "the next `helm upgrade` fails halfway (Helm 4), or sends writes to a replica (Helm 3)";
 
@@ -90,7 +91,8 @@ mod tests {
         let mut service = Service::default();
         "db-rw".clone_into(&mut service.meta.name);
         let message_and_hint = |service: &Service| {
-            check_service_owner(service).map(|one| (one.measured, one.hint.unwrap_or_default()))
+            check_service_owner(service)
+                .map(|objection| (objection.measured, objection.hint.unwrap_or_default()))
         };
         assert_eq!(message_and_hint(&service), None);
         let id = "argocd.argoproj.io/tracking-id";

@@ -30,8 +30,10 @@ pub(super) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
 /// Runs a helper pod, and deletes it. With new volumes it can be undone; on fenced ones it changes
 /// data.
 pub(super) fn steps(
-    (member, container): (&PodName, &ContainerName),
-    (volumes, node): (HelperVolumes, Option<NodeName>),
+    member: &PodName,
+    container: &ContainerName,
+    volumes: HelperVolumes,
+    node: Option<NodeName>,
     work: &Rejoin,
 ) -> [Step; 2] {
     let Rejoin {
@@ -43,10 +45,8 @@ pub(super) fn steps(
         timeout,
         ..
     } = work.clone();
-    let (name, delete) = (
-        helper_pod_name(member),
-        delete_step(member, volumes.fenced()),
-    );
+    let name = helper_pod_name(member);
+    let delete = delete_step(member, volumes.fenced());
     let undo = match volumes {
         HelperVolumes::Fenced(_) => Undo::Impossible { why },
         HelperVolumes::Replacements | HelperVolumes::First => Undo::by(
@@ -55,13 +55,15 @@ pub(super) fn steps(
             delete.ensures.clone(),
         ),
     };
+
     // Without an input, the effect itself waits for the end.
-    let ensures = Vec::from_iter(
-        input
-            .as_ref()
-            .map(|_| Check::Helper(name.clone(), HelperIs::Successful)),
-    );
-    let (member, container) = (member.clone(), container.clone());
+    let mut ensures = Vec::new();
+    if input.is_some() {
+        ensures.push(Check::Helper(name.clone(), HelperIs::Successful));
+    }
+
+    let member = member.clone();
+    let container = container.clone();
     let pod = HelperPod {
         name,
         member,

@@ -29,6 +29,7 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
         let measured = format!("autoscalers are unknown ({})", gap.why);
         return vec![Rule::Autoscaler.unknown(measured).limit(rule)];
     }
+
     let found = situation
         .database
         .findings

@@ -2,11 +2,13 @@
 //! fails.
 //!
 //! ```text
-//! verify   the admin console works, and the pools lead to the primary; the undo of this step resumes them, after all other undos
+//! verify   the admin console works, and the pools lead to the primary; the undo of this step
+//!          resumes them, after all other undos
 //! pause    clients wait, and a timer starts in each pod, which ends the pause if this program dies
 //!          ... the steps during which nothing accepts writes ...
 //! resume   once the address of each pool leads to a primary from its own pod
-//! verify   at the very end, so that a pooler which never gets there does not keep the replicas from following
+//! verify   at the very end, so that a pooler which never gets there does not keep the replicas
+//!          from following
 //! ```
 
 use itertools::Itertools;
@@ -25,6 +27,7 @@ const SWITCHOVER_SECONDS: u64 = 30;
 
 /// The longest pause if the primary gets a new pod, in seconds. After 120 s, PgBouncer fails
 /// waiting clients by default.
+/// <https://www.pgbouncer.org/config.html#query_wait_timeout>
 const RESTART_SECONDS: u64 = 90;
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -45,8 +48,8 @@ pub fn holds_clients(situation: &Situation<'_>, primary: &PodName) -> bool {
 
 /// The poolers that would stay with a primary, because they connect to its name.
 pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Option<Objection> {
-    let is_fixed = |one: &RoutedPool<'_>| {
-        matches!(one.way, PoolWay::Member) && one.members == std::slice::from_ref(primary)
+    let is_fixed = |routed: &RoutedPool<'_>| {
+        matches!(routed.way, PoolWay::Member) && routed.members == std::slice::from_ref(primary)
     };
     let pooler = find(situation)
         .into_iter()
@@ -65,11 +68,11 @@ pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Opti
 /// The poolers in front of a primary.
 #[derive(Default)]
 struct Pause<'p, 'a> {
-    /// Those that are paused, with their pools for it.
+    /// The poolers that are paused, each with its pools that lead to the primary.
     held: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
-    /// Those whose fallback is not paused, because that would hold other clients too.
+    /// The poolers whose fallback pool is not paused, because that would hold other clients too.
     partly_held: Vec<&'p Pooler<'a>>,
-    /// The one in its own pod, whose clients would stay with a standby.
+    /// The pooler in the primary's own pod, whose clients would stay with a standby.
     local: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
     /// The others, each with the reason why it is not paused.
     unheld: Vec<(&'p Pooler<'a>, String)>,
@@ -84,56 +87,64 @@ impl<'p, 'a> Pause<'p, 'a> {
     ) -> Self {
         let mut pause = Self::default();
         for pooler in poolers {
-            // A pause of somebody else is theirs to end.
-            let pools = pooler
-                .pools
-                .iter()
-                .filter(|one| one.members == std::slice::from_ref(primary) && !one.pool.is_paused);
+            // A pool that another user has paused is left alone, so that this run does not resume
+            // it.
+            let pools = pooler.pools.iter().filter(|routed| {
+                routed.members == std::slice::from_ref(primary) && !routed.pool.is_paused
+            });
             let (mut local, remote): (Vec<_>, Vec<_>) =
-                pools.partition(|one| matches!(one.way, PoolWay::Local));
-            let (by_session, mut held): (Vec<_>, Vec<_>) =
-                remote.into_iter().partition(|one| one.pool.is_by_session);
-            let why = match &pooler.refusal {
-                _ if local.is_empty() && by_session.is_empty() && held.is_empty() => continue,
-                _ if is_deleted(&pooler.pod.name()) => "its pod is replaced".to_owned(),
-                Some(why) => why.clone(),
-                None if !held
+                pools.partition(|routed| matches!(routed.way, PoolWay::Local));
+            let (by_session, mut held): (Vec<_>, Vec<_>) = remote
+                .into_iter()
+                .partition(|routed| routed.pool.is_by_session);
+            if local.is_empty() && by_session.is_empty() && held.is_empty() {
+                continue;
+            }
+
+            let has_unusual_name = || {
+                !held
                     .iter()
                     .chain(&local)
-                    .all(|one| has_plain_names(&one.pool)) =>
-                {
-                    "a pool has an unusual name".to_owned()
-                }
-                None => {
-                    let reasons = [
-                        (&by_session, "it pools by session"),
-                        (&local, "it connects only to its own member"),
-                    ];
-                    let why = reasons
-                        .iter()
-                        .find(|(pools, _)| !pools.is_empty())
-                        .map(|(_, why)| (*why).to_owned());
-                    pause.unheld.extend(why.map(|why| (pooler, why)));
-                    // A statement for the fallback applies to all pools.
-                    let is_part =
-                        |pools: &[_]| pooler.is_shared || pools.len() < pooler.pools.len();
-                    if is_part(&local) {
-                        local.retain(|one| !one.pool.is_fallback());
-                    }
-                    if is_part(&held) && held.iter().any(|one| one.pool.is_fallback()) {
-                        held.retain(|one| !one.pool.is_fallback());
-                        pause.partly_held.push(pooler);
-                    }
-                    pause
-                        .held
-                        .extend((!held.is_empty()).then_some((pooler, held)));
-                    pause
-                        .local
-                        .extend((!local.is_empty()).then_some((pooler, local)));
-                    continue;
-                }
+                    .all(|routed| has_plain_names(&routed.pool))
             };
-            pause.unheld.push((pooler, why));
+            let obstacle = if is_deleted(&pooler.pod.name()) {
+                Some("its pod is replaced")
+            } else if let Some(why) = &pooler.refusal {
+                Some(why.as_str())
+            } else if has_unusual_name() {
+                Some("a pool has an unusual name")
+            } else {
+                None
+            };
+            if let Some(why) = obstacle {
+                pause.unheld.push((pooler, why.to_owned()));
+                continue;
+            }
+
+            if !by_session.is_empty() {
+                let why = "it pools by session";
+                pause.unheld.push((pooler, why.to_owned()));
+            } else if !local.is_empty() {
+                let why = "it connects only to its own member";
+                pause.unheld.push((pooler, why.to_owned()));
+            }
+
+            // A statement for the fallback applies to all pools.
+            let is_part = |pools: &[_]| pooler.is_shared || pools.len() < pooler.pools.len();
+            if is_part(&local) {
+                local.retain(|routed| !routed.pool.is_fallback());
+            }
+            if is_part(&held) && held.iter().any(|routed| routed.pool.is_fallback()) {
+                held.retain(|routed| !routed.pool.is_fallback());
+                pause.partly_held.push(pooler);
+            }
+
+            if !held.is_empty() {
+                pause.held.push((pooler, held));
+            }
+            if !local.is_empty() {
+                pause.local.push((pooler, local));
+            }
         }
         pause
     }
@@ -159,23 +170,27 @@ impl<'p, 'a> Pause<'p, 'a> {
     }
 
     fn resume(&self) -> Effect {
+        let is_by_pod = |routed: &&RoutedPool<'_>| {
+            let has_cluster_ip =
+                matches!(routed.way, PoolWay::Service(service) if !service.is_headless());
+            !has_cluster_ip
+        };
         on_each(
             &self.held,
             "resume {} once it reaches the primary",
-            |pools| {
-                let is_by_pod = |one: &&RoutedPool<'_>| !matches!(one.way, PoolWay::Service(service) if !service.is_headless());
-                pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod))
-            },
+            |pools| pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod)),
         )
     }
 
     fn notes(&self, seconds: u64) -> Vec<String> {
-        let held = (!self.held.is_empty()).then(|| {
-            format!(
+        let mut notes = Vec::new();
+        if !self.held.is_empty() {
+            notes.push(format!(
                 "clients of PgBouncer wait, and get no error, unless a transaction is open for \
                  more than {PATIENCE_SECONDS} s; the pause ends by itself after {seconds} s"
-            )
-        });
+            ));
+        }
+
         let groups = self
             .unheld
             .iter()
@@ -193,18 +208,20 @@ impl<'p, 'a> Pause<'p, 'a> {
             .iter()
             .map(|pooler| pooler.pod.meta.name.as_str())
             .collect();
-        let partly_held = (!pods.is_empty()).then(|| {
-            format!(
+        if !pods.is_empty() {
+            notes.push(format!(
                 "{} has other clients too, so those of a database that gets its first one \
                  meanwhile may fail",
                 name(&pods)
-            )
-        });
-        held.into_iter().chain(partly_held).chain(unheld).collect()
+            ));
+        }
+
+        notes.extend(unheld);
+        notes
     }
 }
 
-/// Other names are no valid arguments of a command.
+/// Whether the names of a pool are valid as arguments of an operation.
 fn has_plain_names(pool: &Pool) -> bool {
     crate::engines::argv(&pgbouncer::disconnect(&[pool])).is_ok()
         && (pool.host.is_empty()
@@ -213,7 +230,7 @@ fn has_plain_names(pool: &Pool) -> bool {
 }
 
 fn plain<'p>(pools: &[&'p RoutedPool<'_>]) -> Vec<&'p Pool> {
-    pools.iter().map(|one| &one.pool).collect()
+    pools.iter().map(|routed| &routed.pool).collect()
 }
 
 /// One effect for several poolers. `{}` in the description stands for them.
@@ -258,13 +275,13 @@ pub(super) fn around_switchover(
         SWITCHOVER_SECONDS
     };
     plan.interim_notes.extend(pause.notes(seconds));
+
     let is_down = |phase: &Phase| phase.outage == Some(Outage::Down);
-    let (Some(first), Some(last)) = (
-        plan.phases.iter().position(is_down),
-        plan.phases.iter().rposition(is_down),
-    ) else {
+    let Some(first) = plan.phases.iter().position(is_down) else {
         return plan;
     };
+
+    let last = plan.phases.iter().rposition(is_down).unwrap_or(first);
     let like = |phase: &Phase, step| Phase {
         undo: UndoRules::default(),
         ..phase.with([step])
@@ -278,6 +295,7 @@ pub(super) fn around_switchover(
             Phase::of([Step::idempotent(effect, no_undo(), TIMEOUT)]),
         );
     }
+
     if pause.held.is_empty() {
         return plan;
     }
@@ -313,6 +331,10 @@ pub(super) fn around_restart(situation: &Situation<'_>, primary: &PodName, mut p
     let poolers = find(situation);
     let pause = Pause::new(&poolers, primary, |pod| pod == primary);
     plan.interim_notes.extend(pause.notes(RESTART_SECONDS));
+    if pause.held.is_empty() {
+        return plan;
+    }
+
     let eviction = plan.steps().enumerate().find_map(|(at, step)| {
         if let Effect::Evict { pod } = &step.effect {
             Some((at, pod.clone()))
@@ -320,14 +342,18 @@ pub(super) fn around_restart(situation: &Situation<'_>, primary: &PodName, mut p
             None
         }
     });
-    let (Some((at, pod)), [phase], false) = (eviction, &plan.phases[..], pause.held.is_empty())
-    else {
+    let Some((at, pod)) = eviction else {
+        return plan;
+    };
+    let [phase] = &plan.phases[..] else {
         return plan;
     };
     let (before, [evict, wait, after @ ..]) = phase.steps.split_at(at) else {
         return plan;
     };
-    // Clients must not wait for these checks, nor for the replicas.
+
+    // The checks of the eviction run before the pause, and the wait for the replicas after it:
+    // clients must wait for neither.
     let hold = Step {
         requires: evict.requires.clone(),
         ..pause.pause(RESTART_SECONDS)

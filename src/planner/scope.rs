@@ -26,6 +26,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
         plan.container.as_deref().is_none_or(is_name),
         "its container has an invalid name",
     )?;
+
     let is_sibling = |set: &crate::plan::WorkloadRef| {
         set.namespace == plan.workload.namespace && is_name(set.name.as_str())
     };
@@ -33,6 +34,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
         plan.others.iter().all(is_sibling),
         "it refers to a StatefulSet in another namespace",
     )?;
+
     let reversals: Vec<_> = plan
         .steps()
         .filter_map(crate::plan::Step::reversed)
@@ -69,17 +71,19 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
             format!("{pod:?} is not a member of statefulset/{}", workload.name),
         )?;
     }
+
     for (_, operation) in effect.operations() {
         engines::argv(operation)?;
-        let removed = operation
-            .arguments
-            .last()
-            .filter(|_| engines::is_hook(operation));
-        require(
-            removed.is_none_or(|pod| is_member(pod)),
-            format!("{operation} is not about a member"),
-        )?;
+        if engines::is_hook(operation)
+            && let Some(removed) = operation.arguments.last()
+        {
+            require(
+                is_member(removed),
+                format!("{operation} is not about a member"),
+            )?;
+        }
     }
+
     let is_planned_by_this_program = match effect {
         // The scope of a recreation cannot be checked while its StatefulSet is deleted.
         Effect::Resize(ResizeEffect::Recreate(_, planned)) => {
@@ -120,7 +124,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
                 && rebinding
                     .claims
                     .iter()
-                    .all(|one| one.name.ends_with(&format!("-{}", rebinding.member)))
+                    .all(|claim| claim.name.ends_with(&format!("-{}", rebinding.member)))
         }
         Effect::Relocate { relocation, .. } => is_valid_relocation(plan, relocation),
         Effect::RunHelperPod(helper) => {
@@ -133,7 +137,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         }
         Effect::Poolers { commands, .. } => commands
             .iter()
-            .all(|one| engines::pgbouncer::is_operation(&one.operation)),
+            .all(|command| engines::pgbouncer::is_operation(&command.operation)),
         Effect::Pipe { from, into, .. } => engines::is_pipe(&from.operation, &into.operation),
         Effect::PipeToNewPod {
             from, operation, ..
@@ -165,7 +169,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
 fn are_of_member(volumes: &[BoundVolume], member: &PodName) -> bool {
     volumes
         .iter()
-        .all(|one| one.claim.name.ends_with(&format!("-{member}")))
+        .all(|volume| volume.claim.name.ends_with(&format!("-{member}")))
 }
 
 fn is_valid_relocation(
@@ -181,16 +185,16 @@ fn is_valid_relocation(
     [source, target]
         .iter()
         .all(|node| node.architecture.is_empty() || is_name(&node.architecture))
-        && claims.iter().all(|one| {
+        && claims.iter().all(|relocated| {
             // The name of a plain PVC says nothing: `out_of_scope` compares it with the
             // StatefulSet.
-            let is_plain = plan.claims.contains(&one.claim)
+            let is_plain = plan.claims.contains(&relocated.claim)
                 && plan
                     .claims
                     .iter()
                     .all(|claim| !claim.name.ends_with(&format!("-{member}")));
-            (is_plain || one.claim.name == format!("{}-{member}", one.template))
-                && is_name(&one.template)
+            (is_plain || relocated.claim.name == format!("{}-{member}", relocated.template))
+                && is_name(&relocated.template)
         })
 }
 
@@ -324,16 +328,16 @@ impl Scope<'_> {
                 found.extend(
                     volumes
                         .iter()
-                        .filter_map(|one| self.foreign_claim(&one.claim)),
+                        .filter_map(|volume| self.foreign_claim(&volume.claim)),
                 );
             }
             Effect::Rebind(rebinding) => {
-                for one in &rebinding.claims {
+                for claim in &rebinding.claims {
+                    if !self.is_own_claim(&claim.name) {
+                        found.push(format!("pvc/{}", claim.name));
+                    }
                     found.extend(
-                        (!self.is_own_claim(&one.name)).then(|| format!("pvc/{}", one.name)),
-                    );
-                    found.extend(
-                        [&one.from, &one.to]
+                        [&claim.from, &claim.to]
                             .into_iter()
                             .filter_map(|volume| self.foreign_volume(volume, None)),
                     );
@@ -345,7 +349,7 @@ impl Scope<'_> {
                         .volumes
                         .fenced()
                         .iter()
-                        .filter_map(|one| self.foreign_claim(&one.claim)),
+                        .filter_map(|volume| self.foreign_claim(&volume.claim)),
                 );
             }
             Effect::Relocate { relocation, .. } => {
@@ -355,9 +359,11 @@ impl Scope<'_> {
                         .iter()
                         .map(|image| format!("the image {image}")),
                 );
-                for one in &relocation.claims {
-                    found.extend(self.foreign_claim(&one.claim));
-                    found.extend(self.foreign_volume(&one.volume, Some(&one.claim.name)));
+                for relocated in &relocation.claims {
+                    found.extend(self.foreign_claim(&relocated.claim));
+                    found.extend(
+                        self.foreign_volume(&relocated.volume, Some(&relocated.claim.name)),
+                    );
                 }
             }
             Effect::ReplaceEndpoint { list, from, to, .. }
@@ -410,7 +416,10 @@ impl Scope<'_> {
     }
 
     fn foreign_claim(&self, claim: &ObjectRef) -> Option<String> {
-        (!self.is_own_claim(&claim.name)).then(|| format!("pvc/{}", claim.name))
+        if self.is_own_claim(&claim.name) {
+            return None;
+        }
+        Some(format!("pvc/{}", claim.name))
     }
 
     fn is_own_volume(&self, volume: &Volume) -> bool {
@@ -433,7 +442,10 @@ impl Scope<'_> {
                 .as_ref()
                 .is_some_and(|found| found.name.0 == name)
         });
-        (!self.is_own_volume(volume) || !has_claim).then(|| format!("pv/{}", planned.name))
+        if self.is_own_volume(volume) && has_claim {
+            return None;
+        }
+        Some(format!("pv/{}", planned.name))
     }
 
     fn is_own_node(&self, planned: &ObjectRef) -> bool {
@@ -479,19 +491,20 @@ impl Scope<'_> {
             .snapshot
             .endpoints
             .iter()
-            .filter(|one| one.written.as_ref() == Some(list));
+            .filter(|endpoints| endpoints.written.as_ref() == Some(list));
         let is_member = |pod: &PodName| self.set_of(pod.as_str()).is_some();
+
         // The address of a recreated pod is read again.
         let is_recreated = self.pods().all(|pod| pod.meta.uid != to.pod.uid);
         (is_recreated || self.has_address(&to.address))
-            && listed.any(|one| {
-                let is_replaced = one
+            && listed.any(|endpoints| {
+                let is_replaced = endpoints
                     .addresses
                     .iter()
                     .any(|address| [&from.address, &to.address].contains(&address));
                 is_replaced
-                    && (one.pod.as_ref().is_some_and(is_member)
-                        || one
+                    && (endpoints.pod.as_ref().is_some_and(is_member)
+                        || endpoints
                             .addresses
                             .iter()
                             .any(|address| self.has_address(address)))
@@ -504,6 +517,7 @@ impl Scope<'_> {
         if address.parse::<std::net::IpAddr>().is_ok() {
             return self.has_address(address);
         }
+
         let host = address
             .rsplit_once(':')
             .filter(|(_, port)| port.parse::<u16>().is_ok())
@@ -527,6 +541,7 @@ impl Scope<'_> {
             None if selects_member(first) => first.to_owned(),
             None => return self.has_address(host.trim_matches(['[', ']'])),
         };
+
         // Other forms are looked up on the internet if the pod is down: `db-0.db.shop` is in the
         // top-level domain `shop`.
         let domain = host.strip_prefix(&format!("{service}.{}.svc", self.workload.meta.namespace));

@@ -18,6 +18,7 @@ pub fn primary(situation: &Situation<'_>) -> Result<PodName, String> {
             few(&primaries)
         ));
     }
+
     let serving = topology
         .leaders()
         .chain(topology.serving())
@@ -77,7 +78,11 @@ pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Op
     let logged_in =
         (situation.engine.console)(situation.set_of(member.as_str()), &container, &borrowed);
     let is_program = words.first().is_some_and(|word| !word.starts_with('-'));
-    let argv = logged_in.or_else(|| is_program.then(|| words.to_vec()))?;
+    let argv = match logged_in {
+        Some(argv) => argv,
+        None if is_program => words.to_vec(),
+        None => return None,
+    };
     let role = situation
         .topology
         .member(member)

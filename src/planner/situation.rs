@@ -55,11 +55,13 @@ impl<'a> Situation<'a> {
             .collect();
         let (mut database, topology) = analysed.seen_from(uid)?;
         let (engine, recognised) = engines::recognise(workload, criteria.engine.as_deref());
+
         // `status` shows a system without the engine's client as generic. That is a guess, and must
         // not lift the engine's checks.
         if database.head.engine.engine != recognised.engine {
             database.head.engine = recognised;
         }
+
         let max_lag_bytes = criteria.max_lag_bytes;
         let nodes = NodeIndex::new(&snapshot.nodes);
         let routes = Routes::default();
@@ -100,6 +102,7 @@ impl<'a> Situation<'a> {
             };
             claim.meta.namespace == set.meta.namespace && self.snapshot.pods.iter().any(uses)
         };
+
         Plan {
             format: FORMAT,
             id,
@@ -163,7 +166,7 @@ impl<'a> Situation<'a> {
             self.snapshot
                 .claims
                 .iter()
-                .find(|one| one.meta.namespace == *namespace && one.meta.name == name.0)
+                .find(|claim| claim.meta.namespace == *namespace && claim.meta.name == name.0)
         };
         let members = self
             .database
@@ -174,7 +177,7 @@ impl<'a> Situation<'a> {
             own.predates(
                 members
                     .flat_map(|row| &row.claims)
-                    .filter_map(|one| claim(&one.name)),
+                    .filter_map(|mounted| claim(&mounted.name)),
             )
         })
     }
@@ -231,14 +234,10 @@ impl<'a> Situation<'a> {
     /// The steps that make a failover manager forget former pods: those that it lists now, or any
     /// that it lists `after_restart`.
     pub(super) fn manager_cleanup(&self, after_restart: bool) -> Vec<Step> {
-        let forget = self
-            .engine
-            .promoter
-            .as_ref()
-            .map(|promoter| promoter.manager.forget_former_pods);
-        forget
-            .map(|forget| self.with_answers(|answers| forget(answers, after_restart)))
-            .unwrap_or_default()
+        let Some(promoter) = &self.engine.promoter else {
+            return Vec::new();
+        };
+        self.with_answers(|answers| (promoter.manager.forget_former_pods)(answers, after_restart))
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
@@ -270,8 +269,8 @@ impl<'a> Situation<'a> {
         let mut objections =
             members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
         objections
-            .find(|one| one.kind == ObjectionKind::Transient)
-            .map(|one| one.measured)
+            .find(|objection| objection.kind == ObjectionKind::Transient)
+            .map(|objection| objection.measured)
     }
 
     /// Whether all members are ready.
@@ -282,7 +281,8 @@ impl<'a> Situation<'a> {
     /// A command of this program for the database, with its namespace. Each of `flags` has a
     /// leading space.
     pub(super) fn command(&self, subcommand: &str, flags: &str) -> String {
-        let (name, namespace) = (self.workload.database_name(), &self.workload.meta.namespace);
+        let name = self.workload.database_name();
+        let namespace = &self.workload.meta.namespace;
         crate::phrase::kubectl(
             &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
             &[&name, namespace],
@@ -412,14 +412,16 @@ impl<'a> Situation<'a> {
             let mut rebound = plan
                 .rebindings()
                 .flat_map(|(_, rebinding)| &rebinding.claims)
-                .filter(|one| one.name == name.0);
+                .filter(|rebound| rebound.name == name.0);
             claim.is_some_and(|claim| {
-                plan.claims.iter().any(|one| one.uid == claim.meta.uid)
-                    || rebound.any(|one| {
+                plan.claims
+                    .iter()
+                    .any(|planned| planned.uid == claim.meta.uid)
+                    || rebound.any(|rebound| {
                         claim
                             .volume
                             .as_ref()
-                            .is_some_and(|volume| volume.0 == one.to.name)
+                            .is_some_and(|volume| volume.0 == rebound.to.name)
                     })
             })
         };
@@ -460,14 +462,15 @@ impl<'a> Situation<'a> {
 
     /// A node that is down or deleted, and to which a volume is still attached. Kubernetes detaches
     /// it after six minutes.
+    /// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#storage-force-detach-on-timeout>
     pub(super) fn stranded_on(&self, volume: &Volume) -> Option<&NodeName> {
         let attachments = self
             .snapshot
             .attachments
             .iter()
-            .filter(|one| one.volume == Some(volume.name()));
+            .filter(|attachment| attachment.volume == Some(volume.name()));
         attachments
-            .map(|one| &one.node)
+            .map(|attachment| &attachment.node)
             .find(|node| !self.node(node).is_some_and(Node::is_ready))
     }
 
@@ -484,7 +487,7 @@ impl<'a> Situation<'a> {
             .snapshot
             .volumes
             .iter()
-            .filter(|one| one.meta.labels.get(RETAINED_LABEL) == Some(&label));
+            .filter(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label));
         // The label may be a hash.
         labelled
             .filter(|volume| {
@@ -519,7 +522,7 @@ impl<'a> Situation<'a> {
             .max();
         self.topology.member(pod).is_some_and(|member| {
             member.role == Known::Value(Role::Detached)
-                || member.role == Known::Value(Role::Replica) && member.timeline < newest
+                || (member.role == Known::Value(Role::Replica) && member.timeline < newest)
         })
     }
 

@@ -42,7 +42,7 @@ pub(super) fn may_stop(
         Disruption::Move => *rule != Rule::Node,
         Disruption::MoveOffDeadNode => *rule == Rule::FormerPrimary,
         Disruption::Rebuild if row.state != PodState::Ready => *rule == Rule::LowerOrdinals,
-        // The role that it loses with its old volumes.
+        // A detached member is meant to lose its role together with its old volumes.
         Disruption::Rebuild if *rule == Rule::RoleReset => {
             row.role.value() != Some(&Role::Detached)
         }
@@ -52,7 +52,7 @@ pub(super) fn may_stop(
         .objections
         .iter()
         .filter(applies)
-        .map(|one| for_refusal(row, one.clone()))
+        .map(|objection| for_refusal(row, objection.clone()))
         .collect();
     match how {
         Disruption::Restart | Disruption::Move if !is_demoted_first => {
@@ -65,24 +65,23 @@ pub(super) fn may_stop(
     found
 }
 
-/// The rules that no order of steps could keep in this installation. The plan states what they
-/// mean, and is confirmed for that.
+/// The rules that no order of steps could keep in this installation. The plan states the
+/// consequences instead, and the user confirms them.
 fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
     let mut rules = Vec::new();
     if situation.is_alone() {
         rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
-        rules.extend(
-            situation
-                .engine
-                .is_generic()
-                .then_some(Rule::RoleUnconfirmed),
-        );
+        if situation.engine.is_generic() {
+            rules.push(Rule::RoleUnconfirmed);
+        }
     } else if situation.is_sole_primary(&row.pod)
         && why_primary_stays(situation, &row.pod, &Overrides::default()).is_some()
     {
         rules.push(Rule::Primary);
     }
-    rules.extend(has_one_replica(situation).then_some(Rule::LastReplica));
+    if has_one_replica(situation) {
+        rules.push(Rule::LastReplica);
+    }
     rules
 }
 
@@ -115,8 +114,10 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
 /// What the primary lacks while its only replica is down.
 pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
     let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
-    (is_replica && has_one_replica(situation))
-        .then(|| format!("the primary has no replica while {member} is down"))
+    if !is_replica || !has_one_replica(situation) {
+        return None;
+    }
+    Some(format!("the primary has no replica while {member} is down"))
 }
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.
@@ -161,7 +162,7 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
     .limit(limit)
 }
 
-/// The column has no other reason for a primary than its role.
+/// Further objections to stopping a primary, for which the column SAFE shows only its role.
 fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     if !situation.is_primary(&row.pod) {
         return Vec::new();
@@ -170,14 +171,14 @@ fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         .topology
         .objections
         .iter()
-        .find(|one| one.is_about(&row.pod) && one.rule == Rule::Backup);
-    let manager = situation.other_manager().map(|one| {
+        .find(|objection| objection.is_about(&row.pod) && objection.rule == Rule::Backup);
+    let manager = situation.other_manager().map(|objection| {
         Rule::Replaced
-            .objection(one.kind, one.measured)
+            .objection(objection.kind, objection.measured)
             .hint("make them promote another member first")
     });
     backup
-        .map(|one| for_refusal(row, one.clone()))
+        .map(|objection| for_refusal(row, objection.clone()))
         .into_iter()
         .chain(manager)
         .collect()
@@ -189,19 +190,21 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
     let role = situation
         .topology
         .member(member)
-        .and_then(|one| one.role.value());
+        .and_then(|member| member.role.value());
     let finding = situation
         .database
         .findings
         .iter()
-        .find(|one| one.code == Code::PersistenceOff && one.subject.is_pod(member));
+        .find(|finding| finding.code == Code::PersistenceOff && finding.subject.is_pod(member));
     let objection = match finding {
         Some(finding) => Rule::EmptyPrimary
             .permanent(finding.message())
             .limit(&finding.why),
         // The settings of a running server do not show which file its next start reads.
-        None => check_restart(situation, member)
-            .filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
+        None if matches!(role, Some(Role::Primary | Role::Peer)) => {
+            check_restart(situation, member)?
+        }
+        None => return None,
     };
     let hint = "make sure that the configuration of its next start loads the saved data, or switch \
                 over to a replica";

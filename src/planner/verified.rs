@@ -49,6 +49,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         plan.unverified = true;
         return Ok(plan);
     }
+
     let Plan { goal, workload, .. } = plan;
     let operation = format!(
         "statefulset/{} in {}, {goal}",
@@ -100,10 +101,8 @@ mod tests {
         let goal = json!({"scaleDown": {"from": 3, "to": 2}});
         for engine in ENGINES {
             let plan = plan(engine.name, &goal);
-            let (without_flag, with_flag) = (
-                require_verified_engine(plan.clone(), false),
-                require_verified_engine(plan.clone(), true).expect("a plan"),
-            );
+            let without_flag = require_verified_engine(plan.clone(), false);
+            let with_flag = require_verified_engine(plan.clone(), true).expect("a plan");
             assert_eq!(with_flag.unverified, !engine.is_verified, "{}", engine.name);
             match without_flag {
                 Ok(same) => assert!(engine.is_verified && same == plan, "{}", engine.name),

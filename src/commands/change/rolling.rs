@@ -201,7 +201,7 @@ impl Rolling<'_> {
         } else {
             let now = (self.change.context.now)();
             let situation = self.input.situation(snapshot, self.criteria)?;
-            planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
+            planner::plan_action(&situation, &self.restart, action, run_id(now), now)
         };
         let Some(plan) = plan else {
             return Ok(None);

@@ -85,8 +85,10 @@ impl Rolling<'_> {
         planner::plan_recreation(
             &situation,
             &self.restart,
-            (&recreation, &competitors),
-            (run_id(now), now),
+            &recreation,
+            &competitors,
+            run_id(now),
+            now,
         )
         .map_err(|objection| self.refuse(storage, objection))
     }

@@ -74,12 +74,10 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         }
         MemberIs::RunningOn { to, claims } => runs_on(situation, member, to.as_ref(), claims),
         MemberIs::Fenced(volumes) => is_fenced(situation, member, volumes),
-        MemberIs::NotFailing => situation
-            .pod(member)
-            .and_then(start_failure)
-            .map_or(Verdict::Holds, |why| {
-                Verdict::broken(format!("{member} cannot start: {why}"))
-            }),
+        MemberIs::NotFailing => match situation.pod(member).and_then(start_failure) {
+            Some(why) => Verdict::broken(format!("{member} cannot start: {why}")),
+            None => Verdict::Holds,
+        },
         MemberIs::Ready => match situation
             .database
             .rows
@@ -169,6 +167,7 @@ fn is_scheduled_on(
             return Verdict::unknown(gap.to_string());
         }
     }
+
     let namespace = &situation.workload.meta.namespace;
     for claim_ref in before {
         let has_name = |claim: &&Claim| {
@@ -187,6 +186,7 @@ fn is_scheduled_on(
             }
         }
     }
+
     match situation.pod(name).map(|pod| (&pod.node, to)) {
         Some((Some(node), Some(to))) if node != to => {
             Verdict::broken(format!("{name} is not on {to} but on another node"))
@@ -197,7 +197,7 @@ fn is_scheduled_on(
     }
 }
 
-/// Whether it is also ready.
+/// Whether a member is scheduled on a node with new volumes, and is ready there.
 fn runs_on(
     situation: &Situation<'_>,
     name: &PodName,
@@ -208,9 +208,10 @@ fn runs_on(
         .pod(name)
         .filter(|pod| !pod.is_ready())
         .and_then(|pod| pod.node.as_ref());
-    let is_ready = starting.map_or(Verdict::Holds, |node| {
-        Verdict::not_yet(format!("{name} is starting on {node}"))
-    });
+    let is_ready = match starting {
+        Some(node) => Verdict::not_yet(format!("{name} is starting on {node}")),
+        None => Verdict::Holds,
+    };
     is_scheduled_on(situation, name, to, before).and(is_ready)
 }
 
@@ -227,12 +228,13 @@ pub(in crate::planner) fn is_ready(row: &Row) -> Verdict {
     }
 }
 
-/// Judges `Check::InSync`.
+/// Judges [`MemberIs::InSync`].
 fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;
     let Some(member) = topology.member(pod) else {
         return Verdict::not_yet(format!("pod {pod} not found"));
     };
+
     let differs = |other: &&Member| {
         other
             .system_id
@@ -246,6 +248,7 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
             other.pod
         ));
     }
+
     if let Some(finding) = topology.finding_about(pod, Code::ReplicaIncomplete) {
         let is_certain = finding.severity == Severity::Critical;
         return if is_certain {
@@ -254,6 +257,7 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
             Verdict::not_yet(finding.message())
         };
     }
+
     let is_joining = |code| {
         matches!(
             code,
@@ -263,7 +267,8 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
                 | Code::TwoPrimaries
         )
     };
-    // A member without a node runs no server, so a finding about it says nothing about this one.
+
+    // A member without a node runs no server, so findings about it do not concern `pod`.
     let is_unscheduled = |name: &PodName| situation.pod(name).is_none_or(|pod| pod.node.is_none());
     let down = || {
         topology
@@ -274,13 +279,14 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let mut findings = topology
         .findings
         .iter()
-        .filter(|one| !down().any(|other| one.subject.is_pod(&other.pod)));
+        .filter(|finding| !down().any(|other| finding.subject.is_pod(&other.pod)));
     if let Some(finding) = findings.find(|finding| {
         is_joining(finding.code)
-            || finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod)
+            || (finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod))
     }) {
         return Verdict::not_yet(finding.message());
     }
+
     match &member.role {
         Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
@@ -329,19 +335,20 @@ fn has_all_copies(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let mut copies = parts.flat_map(|part| part.copies.iter().map(move |copy| (part, copy)));
     let missing =
         copies.find(|(_, copy)| copy.pod.as_ref() == Some(pod) && copy.state != CopyState::InSync);
-    missing.map_or(Verdict::Holds, |(part, copy)| {
-        match (&copy.state, &part.name) {
-            (CopyState::Behind(why), _) => Verdict::not_yet(why),
-            (CopyState::Unknown(why), _) => Verdict::unknown(why),
-            (_, Some(name)) => {
-                Verdict::not_yet(format!("{} {name} is not in sync on {pod}", part.noun))
-            }
-            (_, None) => Verdict::not_yet(format!("{pod} does not count as a {} yet", part.noun)),
+    let Some((part, copy)) = missing else {
+        return Verdict::Holds;
+    };
+    match (&copy.state, &part.name) {
+        (CopyState::Behind(why), _) => Verdict::not_yet(why),
+        (CopyState::Unknown(why), _) => Verdict::unknown(why),
+        (_, Some(name)) => {
+            Verdict::not_yet(format!("{} {name} is not in sync on {pod}", part.noun))
         }
-    })
+        (_, None) => Verdict::not_yet(format!("{pod} does not count as a {} yet", part.noun)),
+    }
 }
 
-/// Judges `Check::NoClients`.
+/// Judges [`MemberIs::WithoutClients`].
 fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let member = situation
         .topology
@@ -369,6 +376,7 @@ fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     if replica.replay_paused {
         return Verdict::not_yet(format!("{pod} has replay paused"));
     }
+
     match (&lag.bytes, lag.delay_ms.value()) {
         (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
         (Known::Value(lag), _) if *lag > max_lag_bytes => {

@@ -131,9 +131,10 @@ pub fn current_pod<'s>(
     planned: &ObjectRef,
 ) -> Known<Option<&'s Pod>> {
     let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
-    situation.map_or(Known::Value(None), |situation| {
-        situation.member(plan, planned)
-    })
+    match situation {
+        Some(situation) => situation.member(plan, planned),
+        None => Known::Value(None),
+    }
 }
 
 /// Returns the probe that measures the data loss of a failover again, and the pod to run it in.

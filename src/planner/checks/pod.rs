@@ -132,6 +132,7 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
     if pod.meta.deleting.is_none() {
         return "is not terminating yet".to_owned();
     }
+
     let overdue = pod
         .meta
         .deleting
@@ -141,10 +142,12 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
         .as_ref()
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
-    let state = overdue
-        .then(|| describe_node_problem(situation.snapshot, pod))
-        .flatten()
-        .unwrap_or_default();
+    let state = if overdue {
+        describe_node_problem(situation.snapshot, pod).unwrap_or_default()
+    } else {
+        String::new()
+    };
+
     match (pod.meta.finalizers.as_slice(), overdue) {
         ([], true) => format!("is terminating{node} beyond its grace period{state}"),
         ([], false) => format!("is terminating{node}"),
@@ -157,6 +160,7 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
 
 /// The problem of the node of a pod that is stuck terminating: only its kubelet can confirm that
 /// the pod has stopped.
+/// <https://kubernetes.io/docs/tasks/run-application/force-delete-stateful-set-pod/>
 fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let name = pod.node.as_ref()?;
     if let Some(gap) = snapshot.gap(Resource::Nodes) {
@@ -186,7 +190,8 @@ fn is_terminating(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
     })
 }
 
-/// Whatever is unknown counts against the deletion.
+/// Judges [`PodIs::NotReplaceable`]. The check also holds if a fact is unknown, so that the pod is
+/// not deleted then.
 fn has_nothing_to_replace(situation: &Situation<'_>, planned: &ObjectRef) -> Verdict {
     let set = situation.set_of(&planned.name);
     let pod = situation
@@ -220,6 +225,7 @@ fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRef) -> Verdi
     {
         return Verdict::unknown(gap.to_string());
     }
+
     let row = situation
         .database
         .rows
@@ -234,6 +240,7 @@ fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRef) -> Verdi
     if pod.meta.uid == old.uid {
         return Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)));
     }
+
     let is_replaced = |planned: &&ObjectRef| {
         row.claims.iter().any(|claim| claim.name.0 == planned.name)
             && situation
@@ -248,10 +255,11 @@ fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRef) -> Verdi
             claim.name
         ));
     }
-    start_failure(pod).map_or_else(
-        || is_ready(row),
-        |why| Verdict::broken(format!("{name} cannot start: {why}")),
-    )
+
+    match start_failure(pod) {
+        Some(why) => Verdict::broken(format!("{name} cannot start: {why}")),
+        None => is_ready(row),
+    }
 }
 
 fn has_label(
@@ -286,6 +294,7 @@ fn is_reattached(
     if let Some(gap) = snapshot.gap(Resource::Pods) {
         return Verdict::unknown(format!("pods are unknown ({})", gap.why));
     }
+
     let name = &old_pod.name;
     let Some(pod) = situation.pod(&PodName(name.clone())) else {
         return Verdict::not_yet(format!("{name} is not created yet"));
@@ -293,6 +302,7 @@ fn is_reattached(
     if pod.meta.uid == old_pod.uid {
         return Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)));
     }
+
     let Some(node) = &pod.node else {
         let scheduled = pod
             .condition("PodScheduled")
@@ -307,17 +317,20 @@ fn is_reattached(
             "{name} is on {node} again: another user or controller made it schedulable"
         ));
     }
-    if let Some(to) = to.filter(|to| *to != node) {
+    if let Some(to) = to
+        && to != node
+    {
         return Verdict::broken(format!(
             "{name} is on {node}, not on {to}: another user or controller made it schedulable"
         ));
     }
-    if let Some(gap) = snapshot
-        .gap(Resource::Attachments)
-        .filter(|_| !volumes.is_empty())
+
+    if let Some(gap) = snapshot.gap(Resource::Attachments)
+        && !volumes.is_empty()
     {
         return Verdict::unknown(format!("VolumeAttachments are unknown ({})", gap.why));
     }
+
     let attached = volumes
         .iter()
         .map(|volume| is_attachment_moved(snapshot, volume, from, node));
@@ -334,11 +347,13 @@ fn is_attachment_moved(
     to: &NodeName,
 ) -> Verdict {
     let attachment_on = |node: &str| {
-        let mut attachments = snapshot
-            .attachments
-            .iter()
-            .filter(|one| one.volume.as_ref().is_some_and(|it| it.0 == volume.name));
-        attachments.find(|one| one.node.0 == node)
+        let mut attachments = snapshot.attachments.iter().filter(|attachment| {
+            attachment
+                .volume
+                .as_ref()
+                .is_some_and(|name| name.0 == volume.name)
+        });
+        attachments.find(|attachment| attachment.node.0 == node)
     };
     let name = &volume.name;
     if let Some(old) = attachment_on(&from.name) {
@@ -352,6 +367,7 @@ fn is_attachment_moved(
             )
         });
     }
+
     match attachment_on(to.as_str()) {
         Some(new) if new.attached => Verdict::Holds,
         Some(new) => Verdict::not_yet(format!(
@@ -421,6 +437,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
             }),
             Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => None,
         });
+
     match pod.phase.as_str() {
         "Succeeded" => Verdict::Holds,
         "Failed" => Verdict::broken(format!(

@@ -60,7 +60,11 @@ fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 }
 
 fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    if situation.topology.primaries().any(|one| one.pod != *pod) {
+    if situation
+        .topology
+        .primaries()
+        .any(|primary| primary.pod != *pod)
+    {
         Verdict::Holds
     } else if situation.is_primary(pod) {
         Verdict::broken(format!(
@@ -79,9 +83,10 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
         .topology
         .primaries()
         .find(|member| !pods.contains(&member.pod) && !situation.is_sharded());
-    other.map_or(Verdict::Holds, |member| {
-        Verdict::broken(format!("{} is the primary now", member.pod))
-    })
+    match other {
+        Some(member) => Verdict::broken(format!("{} is the primary now", member.pod)),
+        None => Verdict::Holds,
+    }
 }
 
 pub(in crate::planner) fn is_not_replaced(
@@ -100,6 +105,7 @@ pub(in crate::planner) fn is_not_replaced(
     {
         return Verdict::Holds;
     }
+
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
     let Verdict::Fails(Objection {
         kind: ObjectionKind::Permanent,
@@ -114,9 +120,10 @@ pub(in crate::planner) fn is_not_replaced(
 
 fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
-    possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| {
-        Verdict::unknown(format!("{why}; {hint}"))
-    })
+    match possible_primary_except(situation, pods) {
+        Some(why) => Verdict::unknown(format!("{why}; {hint}")),
+        None => Verdict::Holds,
+    }
 }
 
 /// Names a replica that accepts writes while `primary` is stopped or demoted.
@@ -140,28 +147,33 @@ pub fn possible_other_primary(
 }
 
 fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
+    if !may_be_replaced(situation, pods) {
+        return None;
+    }
+    if let Some(writable) = writable_replica_except(situation, pods) {
+        return Some(writable);
+    }
+
     let mut others = situation
         .database
         .rows
         .iter()
         .filter(|row| row.wanted && !pods.contains(&row.pod));
-    let unknown = others
-        .find(|row| row.role.value().is_none())
-        .filter(|_| may_be_replaced(situation, pods));
-    writable_replica_except(situation, pods)
-        .or(unknown.map(|row| format!("the role of {} is unknown", row.pod)))
+    let unknown = others.find(|row| row.role.value().is_none())?;
+    Some(format!("the role of {} is unknown", unknown.pod))
 }
 
 fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
-    let is_other = |one: &Finding| pods.iter().all(|pod| !one.subject.is_pod(pod));
+    if !may_be_replaced(situation, pods) {
+        return None;
+    }
+    let is_other = |finding: &Finding| pods.iter().all(|pod| !finding.subject.is_pod(pod));
     let found = situation
         .database
         .findings
         .iter()
-        .find(|one| one.code == Code::ReplicaWritable && is_other(one));
-    found
-        .filter(|_| may_be_replaced(situation, pods))
-        .map(Finding::message)
+        .find(|finding| finding.code == Code::ReplicaWritable && is_other(finding));
+    found.map(Finding::message)
 }
 
 fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {

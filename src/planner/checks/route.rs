@@ -41,12 +41,12 @@ pub(super) fn judge(situation: &Situation<'_>, is: &RouteIs) -> Verdict {
             list,
             to,
             not,
-        } => service_points_to(situation, service, list, (to, not)),
+        } => service_points_to(situation, service, list, to, not),
         RouteIs::Avoiding(member) => no_writes_routed(situation, member),
     }
 }
 
-/// Judges `Check::Selects`.
+/// Judges [`RouteIs::Selecting`].
 fn service_selects(
     situation: &Situation<'_>,
     service_ref: &ObjectRef,
@@ -56,6 +56,7 @@ fn service_selects(
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
+
     let Some(service) = situation
         .snapshot
         .services
@@ -67,6 +68,7 @@ fn service_selects(
             service_ref.name
         ));
     };
+
     match service.selector.get(key) {
         Some(found) if found == value => Verdict::Holds,
         Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
@@ -81,7 +83,8 @@ fn service_points_to(
     situation: &Situation<'_>,
     service: &str,
     list: &AddressList,
-    (to, not): (&PodName, &str),
+    to: &PodName,
+    not: &str,
 ) -> Verdict {
     let snapshot = situation.snapshot;
     if let Some(gap) = snapshot
@@ -90,21 +93,23 @@ fn service_points_to(
     {
         return Verdict::unknown(gap.to_string());
     }
-    let endpoints = snapshot
-        .endpoints
-        .iter()
-        .filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
+
+    let endpoints = snapshot.endpoints.iter().filter(|endpoints| {
+        endpoints
+            .written
+            .as_ref()
+            .is_some_and(|written| written.uid == list.uid)
+    });
     let found: Vec<&str> = endpoints
-        .flat_map(|one| &one.addresses)
+        .flat_map(|endpoints| &endpoints.addresses)
         .map(String::as_str)
         .collect();
     let address = situation.pod(to).and_then(|pod| pod.ip.as_deref());
-    match (
-        address.is_some_and(|to| found.contains(&to)),
-        found.contains(&not),
-    ) {
-        (true, false) => Verdict::Holds,
-        _ if found.is_empty() => Verdict::not_yet(format!("{list} has no addresses")),
-        _ => Verdict::not_yet(format!("service/{service} points to {}", found.join(", "))),
+    if address.is_some_and(|to| found.contains(&to)) && !found.contains(&not) {
+        Verdict::Holds
+    } else if found.is_empty() {
+        Verdict::not_yet(format!("{list} has no addresses"))
+    } else {
+        Verdict::not_yet(format!("service/{service} points to {}", found.join(", ")))
     }
 }

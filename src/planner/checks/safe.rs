@@ -62,7 +62,7 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
             pod,
             revision,
             deletes_pvcs,
-        } => up::recheck(situation, plan, (pod, revision, *deletes_pvcs)),
+        } => up::recheck(situation, plan, pod, revision, *deletes_pvcs),
         SafeTo::Promote(pod) => promote::recheck(situation, pod, plan),
         SafeTo::ContinuePromotion(pod) => promote::new_risks(situation, pod, plan),
         SafeTo::Move { pod, to } => migrate::recheck(situation, pod, to.as_ref(), plan),
@@ -99,6 +99,7 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
             set.replicas
         ));
     }
+
     // If the whole database stops, the members that remain for a moment need no replica and no
     // quorum.
     let stops_all = matches!(plan.goal, Goal::ScaleDown { to: 0, .. })
@@ -115,6 +116,7 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
             "{pod} has joined its cluster since the plan was made"
         ));
     }
+
     objections.extend(removal.objections);
     if !plan
         .steps()

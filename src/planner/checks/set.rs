@@ -98,10 +98,10 @@ fn are_ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
 }
 
 fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
-    let missing = pods.iter().find(|name| situation.pod(name).is_none());
-    missing.map_or(Verdict::Holds, |name| {
-        Verdict::not_yet(format!("pod {name} not found"))
-    })
+    match pods.iter().find(|name| situation.pod(name).is_none()) {
+        Some(name) => Verdict::not_yet(format!("pod {name} not found")),
+        None => Verdict::Holds,
+    }
 }
 
 fn is_annotated(situation: &Situation<'_>, key: &str, value: &str) -> Verdict {
@@ -169,7 +169,8 @@ fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
         .into_iter()
         .find(is_outdated)
         .map_or(Verdict::Holds, |pod| {
-            let (name, rollout) = (&pod.meta.name, situation.command("rollout", ""));
+            let name = &pod.meta.name;
+            let rollout = situation.command("rollout", "");
             Verdict::broken(format!(
                 "{name} has an old revision, and would restart whatever its role is: run \
                  `{rollout}`"

@@ -144,7 +144,7 @@ fn is_volume_deleted(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
 fn is_volume_kept(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
     match snapshot.volume(&volume_ref.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
-        Known::Value(Some(one)) if one.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(Some(volume)) if volume.meta.deleting.is_none() => Verdict::Holds,
         Known::Value(_) => {
             Verdict::broken(format!("pv/{} was deleted, with its data", volume_ref.name))
         }

@@ -6,6 +6,7 @@ use crate::phrase::list;
 use crate::planner::Situation;
 
 /// The finalizer that Kubernetes removes once no pod uses a PVC.
+/// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
 const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// Reasons not to migrate a PVC.
@@ -16,7 +17,8 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     let mut objections = match (volume.volume.is_fenced(), member.is_absent) {
         (true, true) if volume.claim.meta.deleting.is_some() => {
-            let (pod, force) = (&member.row.pod, situation.force_deletion(&member.row.pod));
+            let pod = &member.row.pod;
+            let force = situation.force_deletion(&member.row.pod);
             vec![
                 Rule::Claim
                     .permanent(format!("pvc/{} is terminating", volume.claim.meta.name))
@@ -38,12 +40,14 @@ pub(super) fn objections(
     } else if !member.stays {
         objections.extend(check_reattachable(volume));
     }
+
     objections.extend(check_not_shared(situation, member, volume));
     objections
 }
 
 fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
-    let (claim, volume) = (member_volume.claim, member_volume.volume);
+    let claim = member_volume.claim;
+    let volume = member_volume.volume;
     let mut objections = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
         let state = if claim.meta.deleting.is_some() {
@@ -83,6 +87,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
                 .hint("if it belongs to an abandoned migration, `status` shows how to release it"),
         );
     }
+
     if claim.volume_mode == "Block" {
         objections.push(
             Rule::Unsupported
@@ -90,6 +95,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
                 .limit("only file systems can be copied"),
         );
     }
+
     if claim
         .access_modes
         .iter()
@@ -102,17 +108,19 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
                 .limit(rule),
         );
     }
+
     if let Some(condition) = claim.conditions.iter().find(|condition| {
         condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_))
     }) {
         objections
             .push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));
     }
+
     let finalizers: Vec<&String> = claim
         .meta
         .finalizers
         .iter()
-        .filter(|one| *one != PVC_PROTECTION)
+        .filter(|finalizer| *finalizer != PVC_PROTECTION)
         .collect();
     if !finalizers.is_empty() {
         objections.push(Rule::Finalizer.permanent(format!(
@@ -120,6 +128,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
             list(&finalizers)
         )));
     }
+
     let template = situation
         .workload
         .claim_templates
@@ -137,6 +146,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
 }
 
 /// Refuses a StorageClass that cannot provision the new volume where it is needed.
+/// <https://kubernetes.io/docs/concepts/storage/storage-classes/#volume-binding-mode>
 fn check_class(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -159,25 +169,31 @@ fn check_class(
             objection.hint(format!("the classes are {}", list(&names)))
         });
     };
+    if class.waits_for_consumer || member.needs_gate() {
+        return None;
+    }
+
     let measured = format!(
         "StorageClass {} has volumeBindingMode Immediate",
         class.meta.name
     );
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
-    (!class.waits_for_consumer && !member.needs_gate())
-        .then(|| Rule::Class.permanent(measured).limit(rule))
+    Some(Rule::Class.permanent(measured).limit(rule))
 }
 
 /// Reasons not to reattach a volume.
 fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
     // A hostPath PV without node affinity can be mounted on any node, but its data exists only on
     // the current node.
-    (volume.volume.source == "hostPath").then(|| {
-        let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
+    if volume.volume.source != "hostPath" {
+        return None;
+    }
+    let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
+    Some(
         Rule::Volume
             .permanent(measured)
-            .limit("its data would stay on the old node")
-    })
+            .limit("its data would stay on the old node"),
+    )
 }
 
 fn check_not_shared(
@@ -190,13 +206,16 @@ fn check_not_shared(
         pod.meta.namespace == volume.claim.meta.namespace
             && pod.meta.uid != member.pod.uid
             && !pod.meta.labels.contains_key(HELPER_LABEL)
-            && pod.claims.iter().any(|(_, one)| one.0 == *name)
+            && pod.claims.iter().any(|(_, claim)| claim.0 == *name)
     });
     let others: Vec<String> = others.map(|pod| pod.meta.name.clone()).collect();
-    let measured = || format!("pvc/{name} is also used by {}", others.join(", "));
-    (!others.is_empty()).then(|| {
+    if others.is_empty() {
+        return None;
+    }
+    let measured = format!("pvc/{name} is also used by {}", others.join(", "));
+    Some(
         Rule::Claim
-            .permanent(measured())
-            .limit("only one pod may use the volume")
-    })
+            .permanent(measured)
+            .limit("only one pod may use the volume"),
+    )
 }

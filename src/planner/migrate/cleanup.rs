@@ -34,15 +34,16 @@ pub struct Cleanup {
     pub member: Option<PodName>,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
-    /// Whether nobody reads the list of volumes (`--yes`). One that may have the only copy of some
-    /// data then needs an override.
+    /// Whether nobody reads the list of volumes (`--yes`). Deleting a volume that may have the only
+    /// copy of some data then needs an override.
     pub is_unattended: bool,
 }
 
 /// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service
 /// taint.
 pub fn members_with_leftovers(situation: &Situation<'_>, request: &Cleanup) -> Vec<PodName> {
-    let (set, snapshot) = (situation.workload, situation.snapshot);
+    let set = situation.workload;
+    let snapshot = situation.snapshot;
     let of_claims = snapshot.volumes.iter().filter_map(|volume| {
         parse_ordinal(volume.claim.as_ref()?.name.as_str().rsplit_once('-')?.1)
     });
@@ -81,12 +82,12 @@ pub fn cleanup(
     let mut objections: Vec<Objection> = gaps
         .map(|gap| Rule::NotRead.unknown(gap.to_string()))
         .collect();
-    let (mut steps, mut notes, mut contents) = (Vec::new(), Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut notes = Vec::new();
+    let mut contents = Vec::new();
     for member in &members_with_leftovers(situation, request) {
-        let (volumes, tainted) = (
-            old_volumes(situation, member),
-            tainted_nodes(situation, member),
-        );
+        let volumes = old_volumes(situation, member);
+        let tainted = tainted_nodes(situation, member);
         objections.extend(
             tainted
                 .iter()
@@ -96,14 +97,15 @@ pub fn cleanup(
         steps.extend(tainted.iter().map(|node| remove_taint_step(node, member)));
         for volume in volumes {
             objections.extend(check_unused(volume).or_else(|| check_last_copy(situation)));
-            objections.extend(
-                check_redundant(situation, member, volume).filter(|_| request.is_unattended),
-            );
+            if request.is_unattended {
+                objections.extend(check_redundant(situation, member, volume));
+            }
             steps.push(delete_volume_step(situation, member, volume));
             notes.extend(not_erased_note(situation, volume));
             contents.push(contents_note(situation, member, volume));
         }
     }
+
     let refused = |objections| Refusal {
         operation: format!("{}, cleanup", situation.display()),
         objections,
@@ -123,22 +125,26 @@ pub fn cleanup(
     } else {
         "is no longer available in Kubernetes"
     };
-    let confirmation = (!contents.is_empty()).then(|| Confirmation {
-        statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
-        word: situation.workload.meta.name.clone(),
-    });
+    let mut confirmations = Vec::new();
+    if !contents.is_empty() {
+        confirmations.push(Confirmation {
+            statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
+            word: situation.workload.meta.name.clone(),
+        });
+    }
+
     let plan = situation.plan(id, now, Goal::Cleanup, accepted);
     Ok(Plan {
         notes,
         interim_notes: contents,
-        confirmations: Vec::from_iter(confirmation),
+        confirmations,
         ..plan
     }
     .with_phases([Phase::of(steps)]))
 }
 
-/// Without those that an earlier cleanup has given to their provisioner, which waits until they are
-/// detached.
+/// The old volumes of a member. A volume is left out if an earlier cleanup has passed it to its
+/// provisioner, which deletes it once it is detached.
 fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volume> {
     let mut volumes = situation.retained_volumes(member);
     // A fenced volume whose PVC was deleted.
@@ -170,10 +176,8 @@ fn current_claims<'a>(
     situation: &Situation<'a>,
     member: &PodName,
 ) -> impl Iterator<Item = &'a Claim> {
-    let (names, namespace) = (
-        situation.pod(member).map_or(&[][..], |pod| &pod.claims),
-        situation.namespace(),
-    );
+    let names = situation.pod(member).map_or(&[][..], |pod| &pod.claims);
+    let namespace = situation.namespace();
     let is_used = move |claim: &&Claim| {
         claim.meta.namespace == *namespace
             && names.iter().any(|(_, name)| name.0 == claim.meta.name)
@@ -181,7 +185,7 @@ fn current_claims<'a>(
     situation.snapshot.claims.iter().filter(is_used)
 }
 
-/// The member must work with its new volumes. One that was removed has no row.
+/// The member must work with its new volumes. A removed member has no row, and is not checked.
 fn check_member(
     situation: &Situation<'_>,
     member: &PodName,
@@ -202,6 +206,7 @@ fn check_member(
                 .limit("the member must keep its current volumes"),
         );
     }
+
     if row.state != PodState::Ready {
         let rule = "the member must be ready with its new volumes";
         return Some(
@@ -210,10 +215,12 @@ fn check_member(
                 .limit(rule),
         );
     }
+
+    if !has_old_volumes {
+        return None;
+    }
     // A rebuilt member can be ready without its data.
-    let behind = has_rejoined(situation, member)
-        .objection()
-        .filter(|_| has_old_volumes)?;
+    let behind = has_rejoined(situation, member).objection()?;
     Some(
         Rule::NotReady
             .transient(behind.measured)
@@ -223,11 +230,14 @@ fn check_member(
 
 fn check_unused(volume: &Volume) -> Option<Objection> {
     let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-    (volume.phase != "Released").then(|| {
+    if volume.phase == "Released" {
+        return None;
+    }
+    Some(
         Rule::Volume
             .permanent(measured)
-            .limit("only an unused volume can be deleted")
-    })
+            .limit("only an unused volume can be deleted"),
+    )
 }
 
 /// The node of a volume, if it is pinned to one that cannot erase it.
@@ -240,8 +250,12 @@ fn lost_node(situation: &Situation<'_>, volume: &Volume) -> Option<NodeName> {
 
 fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
     let mut findings = situation.database.findings.iter();
-    let finding = findings
-        .find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
+    let finding = findings.find(|finding| {
+        matches!(
+            finding.code,
+            Code::VolumeLastCopy | Code::PrimaryRestartsEmpty
+        )
+    })?;
     let rule = "the running members must have all data";
     Some(Rule::Diverged.permanent(finding.message()).limit(rule))
 }
@@ -251,36 +265,33 @@ fn check_redundant(
     member: &PodName,
     volume: &Volume,
 ) -> Option<Objection> {
-    RetainedData::of(volume, &situation.snapshot.volumes)
-        .may_be_only_copy()
-        .then(|| {
-            let measured = contents_note(situation, member, volume);
-            Rule::Diverged
-                .permanent(measured)
-                .limit("its data must be known to exist elsewhere")
-                .hint("check that the database has all data, or back up the volume")
-        })
+    if !RetainedData::of(volume, &situation.snapshot.volumes).may_be_only_copy() {
+        return None;
+    }
+    let measured = contents_note(situation, member, volume);
+    Some(
+        Rule::Diverged
+            .permanent(measured)
+            .limit("its data must be known to exist elsewhere")
+            .hint("check that the database has all data, or back up the volume"),
+    )
 }
 
 /// What is on a volume, and how old it is.
 fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> String {
-    let (name, size) = (
-        &volume.meta.name,
-        volume.capacity_bytes.map(bytes).unwrap_or_default(),
-    );
+    let name = &volume.meta.name;
+    let size = volume.capacity_bytes.map(bytes).unwrap_or_default();
     let place = situation
         .pinned_node(volume)
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
-    let age = volume.phase_since.map_or_else(
-        || "it is unknown since when it is unused".to_owned(),
-        |since| {
-            format!(
-                "it has been unused for {}",
-                duration(situation.snapshot.taken_at.duration_since(since).as_secs())
-            )
-        },
-    );
+    let age = match volume.phase_since {
+        Some(since) => {
+            let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
+            format!("it has been unused for {}", duration(seconds))
+        }
+        None => "it is unknown since when it is unused".to_owned(),
+    };
     format!(
         "pv/{name} ({size}{place}) has {}; {age}",
         RetainedData::of(volume, &situation.snapshot.volumes).describe(member)
@@ -295,10 +306,11 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
              minutes"
         ));
     }
-    let why = lost_node(situation, volume).map(|node| format!("node/{node} is down or deleted"));
-    let why = why.or(volume
-        .is_static
-        .then(|| format!("pv/{name} has no provisioner")))?;
+    let why = match lost_node(situation, volume) {
+        Some(node) => format!("node/{node} is down or deleted"),
+        None if volume.is_static => format!("pv/{name} has no provisioner"),
+        None => return None,
+    };
     Some(format!(
         "{why}: the data of pv/{name} is not erased from its disk"
     ))
@@ -310,6 +322,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
             .map(|claim| ObjectRef::of(&claim.meta))
             .collect(),
     );
+
     // If the member fails or loses a PVC during the prompt or before a `resume`, the old volume may
     // have the only copy of its data.
     let is_ready = |node: &NodeName| {
@@ -328,7 +341,11 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
         "the data on"
     };
     let volume_ref = ObjectRef::of(&volume.meta);
-    let gone = Check::Volume(volume_ref.clone(), VolumeIs::Deleted);
+    let mut ensures = Vec::new();
+    if situation.stranded_on(volume).is_none() {
+        ensures.push(Check::Volume(volume_ref.clone(), VolumeIs::Deleted));
+    }
+
     Step {
         when: When::Always,
         requires: situation
@@ -342,7 +359,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
             orphaned,
         },
         applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::from_iter(situation.stranded_on(volume).is_none().then_some(gone)),
+        ensures,
         undo: Undo::Impossible {
             why: format!("{deleted} pv/{} is deleted", volume.meta.name),
         },
@@ -378,6 +395,7 @@ pub(in crate::planner) fn check_node_stable(
                 .limit("it must be Ready"),
         );
     };
+
     let name = &node.meta.name;
     let rule = format!(
         "the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its \
@@ -393,21 +411,27 @@ pub(in crate::planner) fn check_node_stable(
             )),
         );
     }
+
     let Some(since) = node.readiness().and_then(|ready| ready.since) else {
         return Some(objection(
             ObjectionKind::Unknown,
             format!("it is unknown how long node/{name} has been ready"),
         ));
     };
+
     let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
     let remaining = MIN_NODE_READY_SECONDS - seconds;
-    (remaining > 0).then(|| {
+    if remaining <= 0 {
+        return None;
+    }
+
+    Some(
         objection(
             ObjectionKind::Transient,
             format!("node/{name} has been ready for {seconds} s"),
         )
-        .hint(format!("try again in {remaining} s"))
-    })
+        .hint(format!("try again in {remaining} s")),
+    )
 }
 
 /// Removes the taint of a node that is back.

@@ -54,7 +54,8 @@ pub(super) fn plan_copy(
 pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
     let mut objections = Vec::new();
     for (node, side) in [(member.node, "source"), (target, "target")] {
-        let (name, architecture) = (&node.meta.name, node.meta.labels.get("kubernetes.io/arch"));
+        let name = &node.meta.name;
+        let architecture = node.meta.labels.get("kubernetes.io/arch");
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
             let measured = format!(
                 "{side} node {name} has architecture {}",
@@ -82,11 +83,11 @@ pub(super) fn build_relocation(
             .workload
             .claim_templates
             .iter()
-            .find(|one| one.name == volume.template);
+            .find(|template| template.name == volume.template);
         let sizes = [
             volume.claim.requested_bytes,
             volume.volume.capacity_bytes,
-            template.and_then(|one| one.size_bytes),
+            template.and_then(|template| template.size_bytes),
         ];
         let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
         let change = request
@@ -116,11 +117,18 @@ pub(super) fn build_relocation(
         }
     });
     let empty = request.strategy == Strategy::Rebuild;
+
     // Replicas of other engines refuse to follow a primary that has started empty.
     let resyncs = empty
-        || situation.engine.copies.follow_empty == FollowEmpty::Primary
-            && situation.topology.has_manual_roles();
-    let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
+        || (situation.engine.copies.follow_empty == FollowEmpty::Primary
+            && situation.topology.has_manual_roles());
+    let mut sources = Vec::new();
+    if resyncs {
+        sources.extend(
+            source_claims(situation, &member.row.pod).map(|claim| ObjectRef::of(&claim.meta)),
+        );
+    }
+
     Relocation {
         member: member.row.pod.clone(),
         source: relocation_node(member.node),
@@ -135,7 +143,7 @@ pub(super) fn build_relocation(
         gated: member.needs_gate(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
         was_fenced: situation.is_fenced(&member.row.pod),
-        sources: sources.map(|claim| ObjectRef::of(&claim.meta)).collect(),
+        sources,
     }
 }
 
@@ -169,10 +177,9 @@ fn phases(
         )
     };
     let undone_by_discard = "the undo of an earlier step deletes the copy";
-    let (pod, limit) = (
-        &relocation.member,
-        Timeout::seconds(request.copy.max_downtime_seconds),
-    );
+    let pod = &relocation.member;
+    let limit = Timeout::seconds(request.copy.max_downtime_seconds);
+
     // Checked from the start, so that a long copy is not wasted on a run that a later step would
     // stop.
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
@@ -194,6 +201,7 @@ fn phases(
         step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
     ];
     live.append(&mut maintenance.before);
+
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
     live.extend(block_node_steps(
@@ -232,8 +240,8 @@ fn phases(
             ..step(stage, undone_by_discard, limit)
         });
 
-    // The swap reads the pod itself, between its requests. It may be the only way out, so it needs
-    // no more than the ordinal.
+    // The swap checks the pod itself, between its requests. It may be the only way to get the
+    // member running again, so it requires only that the member's ordinal is still in range.
     let exists = Check::Set(SetHas::MinReplicas(
         member
             .row
@@ -301,6 +309,7 @@ pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check
             START_TIMEOUT,
         )];
     }
+
     let allow_return = Undo::by(
         relocate(Stage::AllowReturn, relocation),
         AppliedWhen::Idempotent,
@@ -354,22 +363,17 @@ pub(super) fn stage_step(
 /// on the target node, it may write there.
 fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeout) -> Step {
     let member = &relocation.member;
-    let why = match relocation
-        .required_node()
-        .filter(|_| !relocation.is_in_place())
-    {
-        Some(target) => {
-            let (source, namespace) = (
-                &relocation.source.node.name,
-                &situation.workload.meta.namespace,
-            );
+    let why = match relocation.required_node() {
+        Some(target) if !relocation.is_in_place() => {
+            let source = &relocation.source.node.name;
+            let namespace = &situation.workload.meta.namespace;
             let command = kubectl(
                 "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
                 &[source, member, source, namespace],
             );
             format!("new data exists only on {target}; the way back is `{command}`")
         }
-        None => format!(
+        Some(_) | None => format!(
             "new data exists only on the new volume: migrate {member} back with its old class and \
              size"
         ),
@@ -387,6 +391,7 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
             claims: claim_refs(relocation),
         },
     ));
+
     let by = Reversal {
         effect: relocate(Stage::SwapBack, relocation),
         applied_when: AppliedWhen::Idempotent,
@@ -406,14 +411,13 @@ fn wait_ready_step(
     relocation: &Relocation,
     healthy_when: &[Check],
 ) -> Step {
-    let (pod_name, to) = (
-        &relocation.member,
-        NodeName(relocation.target.node.name.clone()),
-    );
-    let reattached = member
-        .reattached()
-        .next()
-        .map(|_| member.reattached_check(situation, relocation.required_node()));
+    let pod_name = &relocation.member;
+    let to = NodeName(relocation.target.node.name.clone());
+    let mut ensures = Vec::new();
+    if member.reattached().next().is_some() {
+        ensures.push(member.reattached_check(situation, relocation.required_node()));
+    }
+
     let moved = Check::Member(
         pod_name.clone(),
         MemberIs::RunningOn {
@@ -421,16 +425,15 @@ fn wait_ready_step(
             claims: claim_refs(relocation),
         },
     );
+    ensures.push(moved);
+    ensures.extend_from_slice(healthy_when);
+
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: relocate(Stage::AwaitMember, relocation),
         applied_when: AppliedWhen::Idempotent,
-        ensures: reattached
-            .into_iter()
-            .chain([moved])
-            .chain(healthy_when.iter().cloned())
-            .collect(),
+        ensures,
         undo: Undo::NotNeeded {
             why: format!("{pod_name} stays on {to}"),
         },
@@ -442,7 +445,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
     relocation
         .claims
         .iter()
-        .map(|one| one.claim.clone())
+        .map(|relocated| relocated.claim.clone())
         .collect()
 }
 
@@ -453,8 +456,8 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
     } else {
         format!(" on {source}")
     };
-    let copied = relocation.claims.iter().map(|one| {
-        let new = one
+    let copied = relocation.claims.iter().map(|relocated| {
+        let new = relocated
             .new
             .as_ref()
             .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
@@ -462,16 +465,16 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
         format!(
             "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until `{}` \
              deletes it",
-            one.claim.name,
-            bytes(one.bytes),
-            one.volume.name,
+            relocated.claim.name,
+            bytes(relocated.bytes),
+            relocated.volume.name,
             situation.cleanup_command()
         )
     });
     copied.collect()
 }
 
-/// Notes on the members that run on the node to which one moves.
+/// Notes on the other members that run on the target node.
 pub(super) fn neighbour_notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,

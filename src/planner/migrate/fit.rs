@@ -51,6 +51,7 @@ pub(super) fn objections(
     if is_source(member, requested_node) {
         return vec![target::already_on_node(member)];
     }
+
     let name = &requested_node.meta.name;
     let mut objections: Vec<Objection> = rejection_reasons(situation, member, requested_node)
         .iter()
@@ -91,6 +92,7 @@ pub(super) fn rejected_nodes(
             reasons.entry(why).or_default().push(node.meta.name.clone());
         }
     }
+
     if reasons.is_empty() {
         let measured = format!("there is no node except {}", member.node.meta.name);
         return vec![
@@ -99,6 +101,7 @@ pub(super) fn rejected_nodes(
                 .limit("the member needs another node"),
         ];
     }
+
     reasons
         .iter()
         .map(|(why, nodes)| unsuitable_nodes(&few(nodes), why))
@@ -205,6 +208,7 @@ fn driver<'s>(
 }
 
 /// Why a driver cannot attach the member's volumes to a node.
+/// <https://kubernetes.io/docs/concepts/storage/storage-limits/>
 fn driver_conflict(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -215,31 +219,37 @@ fn driver_conflict(
     let drivers = snapshot
         .csi_nodes
         .iter()
-        .find(|one| one.meta.name == node.meta.name)
-        .map(|one| &one.drivers);
-    let Some(CsiDriver { limit, .. }) = drivers.into_iter().flatten().find(|one| one.name == name)
+        .find(|csi_node| csi_node.meta.name == node.meta.name)
+        .map(|csi_node| &csi_node.drivers);
+    let Some(CsiDriver { limit, .. }) = drivers
+        .into_iter()
+        .flatten()
+        .find(|driver| driver.name == name)
     else {
         return Some(format!("no CSI driver {name}"));
     };
+
     let limit = usize::try_from((*limit)?).ok()?;
     let attached: Vec<_> = snapshot
         .attachments
         .iter()
-        .filter(|one| one.driver == name && one.node == node.name())
+        .filter(|attachment| attachment.driver == name && attachment.node == node.name())
         .collect();
     let needs_attaching = |volume: &&MemberVolume<'_>| {
         driver(situation, member, volume) == Some(name)
             && !attached
                 .iter()
-                .any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
+                .any(|attachment| attachment.volume.as_ref() == Some(&volume.volume.name()))
     };
     let more = member.reattached().filter(needs_attaching).count();
-    (attached.len() + more > limit).then(|| {
-        format!(
-            "volume limit of {name} reached ({} of {limit} attached)",
-            attached.len()
-        )
-    })
+    if attached.len() + more <= limit {
+        return None;
+    }
+
+    Some(format!(
+        "volume limit of {name} reached ({} of {limit} attached)",
+        attached.len()
+    ))
 }
 
 /// A note that the scheduler chooses the node.

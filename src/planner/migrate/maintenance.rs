@@ -87,11 +87,11 @@ fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
     if !situation.engine.can_switch_over() {
         return all_healthy(situation, member);
     }
-    let in_sync = (has_rejoined(situation, pod) == Verdict::Holds)
-        .then(|| Check::Member(pod.clone(), MemberIs::Rejoined));
-    std::iter::once(Check::Set(SetHas::ReadyPods(situation.workload.replicas)))
-        .chain(in_sync)
-        .collect()
+    let mut checks = vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))];
+    if has_rejoined(situation, pod) == Verdict::Holds {
+        checks.push(Check::Member(pod.clone(), MemberIs::Rejoined));
+    }
+    checks
 }
 
 /// Returns the checks that all members are ready and, if the engine reports it, have caught up.

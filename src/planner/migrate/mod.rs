@@ -114,6 +114,7 @@ pub fn migrate(
     if !objections.is_empty() {
         return Err(refused(objections));
     }
+
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
     let move_kind = MoveKind {
         is_demoted_first: request.is_demoted_first,
@@ -123,9 +124,12 @@ pub fn migrate(
     if !move_kind.node_off && !is_rebuild {
         objections.extend(maintenance::objections(situation, &member));
     }
-    if let (Destination::Node(target), false) = (to, is_rebuild) {
+    if let Destination::Node(target) = to
+        && !is_rebuild
+    {
         objections.extend(copy::objections(&member, target));
     }
+
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
     let MoveSteps {
         to,
@@ -137,7 +141,9 @@ pub fn migrate(
         phases,
     } = match to {
         Destination::Node(target) if is_rebuild => {
-            let may_change_role = accepted.iter().any(|one| one.rule == Rule::RoleReset);
+            let may_change_role = accepted
+                .iter()
+                .any(|objection| objection.rule == Rule::RoleReset);
             rebuild::plan_rebuild(situation, &member, target, request, may_change_role)
         }
         Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
@@ -148,12 +154,15 @@ pub fn migrate(
             reattach::plan_reattach(situation, &member, requested_node, request)
         }
     };
-    if let Some(off) = confirmations.first().filter(|_| !request.interactive) {
+    if let Some(off) = confirmations.first()
+        && !request.interactive
+    {
         let rule = "the node must be off: a pod that still runs there would keep its clients and \
                     its volumes";
         let unconfirmed = node_off_unconfirmed(&off.word, pod_name.as_str(), rule);
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
+
     let goal = Goal::Migrate {
         pod: pod_name.clone(),
         from: member.node.name(),
@@ -170,11 +179,11 @@ pub fn migrate(
                 }
         )
     }) || member.node.unschedulable;
-    let cleanup_notes = retained_notes
-        .iter()
-        .cloned()
-        .chain(stays_cordoned_note(&member).filter(|_| is_cordoned))
-        .collect();
+    let mut cleanup_notes = retained_notes.clone();
+    if is_cordoned {
+        cleanup_notes.extend(stays_cordoned_note(&member));
+    }
+
     let notes = [retained_notes, notes].concat();
     let mut plan = Plan {
         summary,
@@ -210,7 +219,9 @@ pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
         .point_of_no_return()
         .and_then(|step| plan.phase_of(step))
         .cloned();
-    if let (Some(swap), Some(VolumeChoice::New)) = (swap, plan.volume) {
+    if let Some(swap) = swap
+        && plan.volume == Some(VolumeChoice::New)
+    {
         for later in plan
             .phases
             .iter_mut()
@@ -226,22 +237,19 @@ pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
     plan
 }
 
-/// The phase that evicts a member. If that may be the primary, nobody must have promoted another
-/// one before it starts again.
+/// The phase that evicts a member. A member that may be the primary starts again only if no other
+/// member was promoted meanwhile.
 fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: Step) -> Phase {
-    let restores = no_other_primary(situation, member).map(|_| member.row.pod.clone());
-    let requires = Vec::from_iter(
-        restores
-            .clone()
-            .map(|pod| Check::Roles(RolesHave::NoSuccessorOf(pod))),
-    );
+    let mut undo = UndoRules::default();
+    if no_other_primary(situation, member).is_some() {
+        let pod = &member.row.pod;
+        undo.requires
+            .push(Check::Roles(RolesHave::NoSuccessorOf(pod.clone())));
+        undo.restores = Some(pod.clone());
+    }
     Phase {
         holds_after_absence: roles_known(situation, member),
-        undo: UndoRules {
-            requires,
-            restores,
-            ..UndoRules::default()
-        },
+        undo,
         ..downtime_phase([evict])
     }
 }
@@ -257,10 +265,11 @@ fn downtime_phase(steps: impl IntoIterator<Item = Step>) -> Phase {
 
 /// Before a member that may be the primary is started, an unknown role counts as a primary.
 fn roles_known(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
-    Vec::from_iter(
-        no_other_primary(situation, member)
-            .map(|_| Check::Roles(RolesHave::NoUnknownExcept(vec![member.row.pod.clone()]))),
-    )
+    if no_other_primary(situation, member).is_none() {
+        return Vec::new();
+    }
+    let pods = vec![member.row.pod.clone()];
+    vec![Check::Roles(RolesHave::NoUnknownExcept(pods))]
 }
 
 /// The target of a migration.
@@ -277,7 +286,7 @@ enum Destination<'a> {
 struct MoveSteps {
     to: Option<NodeName>,
     summary: String,
-    /// On the old volumes.
+    /// The notes on the old volumes.
     retained_notes: Vec<String>,
     notes: Vec<String>,
     confirmations: Vec<Confirmation>,
@@ -349,8 +358,12 @@ fn evict(
 fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<String> {
     let source = &member.node.meta.name;
     let uncordon = crate::phrase::kubectl("uncordon {}", &[&source]);
-    (!member.stays)
-        .then(|| format!("{source} stays cordoned: run `{uncordon}` to make it schedulable again"))
+    if member.stays {
+        return None;
+    }
+    Some(format!(
+        "{source} stays cordoned: run `{uncordon}` to make it schedulable again"
+    ))
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
@@ -390,10 +403,8 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
 fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
     let source = &member.node.meta.name;
     let note = |member_volume: &MemberVolume<'_>| {
-        let (claim, volume) = (
-            &member_volume.claim.meta.name,
-            &member_volume.volume.meta.name,
-        );
+        let claim = &member_volume.claim.meta.name;
+        let volume = &member_volume.volume.meta.name;
         match member.attachment(situation, member_volume) {
             Some(attachment) => format!(
                 "pvc/{claim} is reattached: {} detaches it from {source}",
@@ -418,14 +429,18 @@ fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Op
         .topology
         .members
         .iter()
-        .filter(|one| one.pod != *pod);
-    let may_be_primary = situation.topology.primaries().all(|one| one.pod == *pod)
+        .filter(|other| other.pod != *pod);
+    let may_be_primary = situation
+        .topology
+        .primaries()
+        .all(|primary| primary.pod == *pod)
         && member.row.role.value() != Some(&Role::Replica)
-        && others.any(|one| one.role.value() == Some(&Role::Replica));
-    (may_be_primary && situation.topology.has_manual_roles()).then(|| {
-        Check::Roles(RolesHave::NoPrimaryExcept {
-            pods: vec![pod.clone()],
-            unless_managed: true,
-        })
-    })
+        && others.any(|other| other.role.value() == Some(&Role::Replica));
+    if !may_be_primary || !situation.topology.has_manual_roles() {
+        return None;
+    }
+    Some(Check::Roles(RolesHave::NoPrimaryExcept {
+        pods: vec![pod.clone()],
+        unless_managed: true,
+    }))
 }

@@ -28,7 +28,7 @@ impl MoveKind {
             is_rebuild,
             is_demoted_first: false,
             node_off: member.is_absent
-                || !member.node.is_ready() && !is_rebuild && member.reattaches_all(),
+                || (!member.node.is_ready() && !is_rebuild && member.reattaches_all()),
         }
     }
 }
@@ -47,17 +47,18 @@ pub(super) fn objections(
         situation,
         "the StatefulSet must not be scaled during the migration",
     ));
+
     // A rollout waits for a member that is absent, and its next pod may get the new revision in any
     // case.
     if !member.is_absent {
         objections.extend(check_rollout(situation));
     }
+
     objections.extend(check_tolerations(situation, to, move_kind));
-    objections.extend(
-        check_host_paths(situation)
-            .into_iter()
-            .filter(|_| !member.stays),
-    );
+    if !member.stays {
+        objections.extend(check_host_paths(situation));
+    }
+
     objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
         Destination::SchedulerChoice(requested_node) => {
@@ -75,17 +76,18 @@ pub(super) fn objections(
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
     }
-    if move_kind.node_off {
-        objections.extend(
-            unreachable::objections(situation, member)
-                .into_iter()
-                .filter(|_| !member.is_absent),
-        );
-    } else {
-        objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
-        objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
+    if !move_kind.node_off {
+        if !member.node.is_ready() {
+            objections.push(target::source_not_ready(member));
+        }
+        if !move_kind.is_rebuild {
+            objections.extend(check_ready(member));
+        }
         objections.extend(check_pdbs(situation, member));
+    } else if !member.is_absent {
+        objections.extend(unreachable::objections(situation, member));
     }
+
     objections.extend(check_safe_to_stop(situation, member, move_kind));
     objections
 }
@@ -96,7 +98,7 @@ fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
         .database
         .findings
         .iter()
-        .find(|one| one.code == Code::PrimaryRestartsEmpty)?;
+        .find(|finding| finding.code == Code::PrimaryRestartsEmpty)?;
     let objection = Rule::Diverged
         .permanent(finding.message())
         .limit(&finding.why);
@@ -114,8 +116,9 @@ pub(in crate::planner) fn recheck(
         Ok(member) => member,
         Err(objection) => return vec![objection],
     };
-    plan.stage(Stage::Swap)
-        .inspect(|(_, relocation)| member.apply(relocation));
+    if let Some((_, relocation)) = plan.stage(Stage::Swap) {
+        member.apply(relocation);
+    }
     if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
         let measured = format!(
             "another user has removed the taint from node/{}",
@@ -127,16 +130,16 @@ pub(in crate::planner) fn recheck(
                 .limit("the member must not start there again"),
         ];
     }
+
     let was_redundant = plan
         .stage(Stage::Swap)
-        .is_some_and(|(_, one)| one.empty && !one.may_have_diverged);
+        .is_some_and(|(_, relocation)| relocation.empty && !relocation.may_have_diverged);
     if was_redundant && member.row.role.value().is_none() {
-        let (measured, rule) = (
-            format!("{pod_name} no longer responds"),
-            "the plan is for a member whose data can be compared",
-        );
+        let measured = format!("{pod_name} no longer responds");
+        let rule = "the plan is for a member whose data can be compared";
         return vec![Rule::History.transient(measured).limit(rule)];
     }
+
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
             let measured = format!("volumes of {pod_name} are now pinned to its node");
@@ -188,6 +191,7 @@ fn check_tolerations(
     if move_kind.node_off {
         return None;
     }
+
     let (tolerates, measured, rule) = match to {
         Destination::Node(_) => (
             scheduling.tolerates_everything(),
@@ -200,7 +204,10 @@ fn check_tolerations(
             "the cordon must keep the member off its old node",
         ),
     };
-    tolerates.then(|| Rule::Fence.permanent(measured).limit(rule))
+    if !tolerates {
+        return None;
+    }
+    Some(Rule::Fence.permanent(measured).limit(rule))
 }
 
 fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
@@ -216,14 +223,20 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
 }
 
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
-    (member.row.state != PodState::Ready).then(|| {
-        let measured = format!("{} is not ready", member.row.pod);
+    if member.row.state == PodState::Ready {
+        return None;
+    }
+    let measured = format!("{} is not ready", member.row.pod);
+    Some(
         Rule::MovedUnready
             .transient(measured)
-            .hint("fix it first, unless it cannot start on its current node")
-    })
+            .hint("fix it first, unless it cannot start on its current node"),
+    )
 }
 
+/// Refuses if the API server would deny the eviction because of the way the PDBs are set up.
+/// <https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/>
+/// <https://kubernetes.io/docs/tasks/run-application/configure-pdb/#unhealthy-pod-eviction-policy>
 fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let set = situation.workload;
     let covers_pods = |pdb: &&Pdb| {
@@ -251,16 +264,21 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
         );
         return Some(Rule::Pdb.transient(measured).hint(hint));
     }
-    let names: Vec<&str> = pdbs.iter().map(|one| one.meta.name.as_str()).collect();
-    (names.len() > 1).then(|| {
+
+    let names: Vec<&str> = pdbs.iter().map(|pdb| pdb.meta.name.as_str()).collect();
+    if names.len() <= 1 {
+        return None;
+    }
+
+    Some(
         Rule::Pdb
             .permanent(format!(
                 "{} PDBs cover the pods: {}",
                 names.len(),
                 names.join(", ")
             ))
-            .limit("a pod with more than one PDB cannot be evicted")
-    })
+            .limit("a pod with more than one PDB cannot be evicted"),
+    )
 }
 
 fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
@@ -285,9 +303,9 @@ fn check_safe_to_stop(
         (false, true) => Disruption::MoveOffDeadNode,
         (false, false) => Disruption::Move,
     };
-    let with_hint = |one: Objection| {
-        if one.rule != Rule::Primary {
-            return one;
+    let with_hint = |objection: Objection| {
+        if objection.rule != Rule::Primary {
+            return objection;
         }
         // No override lets a primary start empty.
         let rule = if move_kind.is_rebuild
@@ -296,9 +314,10 @@ fn check_safe_to_stop(
         {
             Rule::CopyKept
         } else {
-            one.rule
+            objection.rule
         };
-        one.under(rule)
+        objection
+            .under(rule)
             .hint(switchover_hint(situation, &member.row.pod))
     };
     may_stop(situation, member.row, how, move_kind.is_demoted_first)
@@ -308,8 +327,9 @@ fn check_safe_to_stop(
 }
 
 /// With `OrderedReady`, a member gets no new pod while a lower ordinal is down.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees>
 fn lower_ordinals(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let mut found = may_stop(situation, member.row, Disruption::Rebuild, false);
-    found.retain(|one| one.rule == Rule::LowerOrdinals);
+    found.retain(|objection| objection.rule == Rule::LowerOrdinals);
     found
 }

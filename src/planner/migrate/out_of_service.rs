@@ -1,6 +1,7 @@
 //! Plans the migration of a member whose node is powered off. With the out-of-service taint,
 //! Kubernetes force-deletes the pods of the node and detaches their volumes without its kubelet,
 //! and the scheduler chooses another node for the member.
+//! <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
 
 use super::reattach::wait_reattached_step;
 use super::{
@@ -25,25 +26,30 @@ pub(super) fn plan_out_of_service(
     requested_node: Option<&Node>,
     request: &Migrate,
 ) -> MoveSteps {
-    let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
+    let source = &member.node.meta.name;
+    let pod_name = &member.row.pod;
     let candidates = fit::candidates(situation, member);
     let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let already_tainted = member.node.is_out_of_service();
     let unready = other_unready_members(situation, member);
+
     // Other members that are not ready may be on the same node: the plan does not wait for them.
     let healthy_when = if unready.is_empty() {
         all_healthy(situation, member)
     } else {
         Vec::new()
     };
-    let taint = (!already_tainted)
-        .then(|| add_taint_phase(situation, member, requested_node.map(Node::name)));
-    let wait = Phase::of([wait_reattached_step(
-        situation,
-        member,
-        sole_candidate,
-        healthy_when,
-    )]);
+    let mut phases = Vec::new();
+    if !already_tainted {
+        phases.push(add_taint_phase(
+            situation,
+            member,
+            requested_node.map(Node::name),
+        ));
+    }
+
+    let wait = wait_reattached_step(situation, member, sole_candidate, healthy_when);
+    phases.push(Phase::of([wait]));
     let mut notes = if already_tainted {
         vec![format!(
             "{source} already has the out-of-service taint: this plan only waits"
@@ -61,29 +67,31 @@ pub(super) fn plan_out_of_service(
             agree(unready.len(), "is not ready")
         ));
     }
+
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(super::reattach::ignored_flags_note(request));
     notes.extend(restart_notes(situation, member));
+    let mut retained_notes = Vec::new();
+    let mut confirmations = Vec::new();
+    if !already_tainted {
+        retained_notes.push(format!(
+            "{source} keeps the taint; when it is back, remove that with `{}`",
+            situation.cleanup_command()
+        ));
+        confirmations.push(node_off_confirmation(source));
+    }
+
     MoveSteps {
         to: sole_candidate.map(Node::name),
         summary: format!(
             "{pod_name} is down with {source}; the taint makes Kubernetes force-delete the pods \
              there, and detach their volumes"
         ),
-        retained_notes: Vec::from_iter((!already_tainted).then(|| {
-            format!(
-                "{source} keeps the taint; when it is back, remove that with `{}`",
-                situation.cleanup_command()
-            )
-        })),
+        retained_notes,
         notes,
-        confirmations: if already_tainted {
-            Vec::new()
-        } else {
-            vec![node_off_confirmation(source)]
-        },
+        confirmations,
         max_downtime: None,
-        phases: taint.into_iter().chain([wait]).collect(),
+        phases,
     }
 }
 
@@ -93,7 +101,8 @@ fn add_taint_phase(
     member: &MemberVolumes<'_>,
     to: Option<NodeName>,
 ) -> Phase {
-    let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
+    let node = ObjectRef::of(&member.node.meta);
+    let pod_name = member.row.pod.clone();
     let check = |tainted| Check::Node(node.clone(), NodeIs::OutOfService(tainted));
     let effect = |tainted| Effect::OutOfService {
         node: node.clone(),
@@ -136,6 +145,7 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
         let seconds = unreachable::unreachable_seconds(situation, since);
         notes.push(format!("{source} has sent no heartbeat for {seconds} s"));
     }
+
     let taint = unreachable::taint();
     let evicted = |pod: &&StrandedPod| {
         pod.node == member.node.name()
@@ -185,18 +195,21 @@ fn undetachable_volumes_note(
         .map(|member_volume| member_volume.volume.meta.name.clone())
         .collect();
     let source = &member.node.meta.name;
-    (!names.is_empty()).then(|| {
-        format!(
-            "{} cannot be detached from {source}: if the node still runs, its pod can still write",
-            list(&names)
-        )
-    })
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{} cannot be detached from {source}: if the node still runs, its pod can still write",
+        list(&names)
+    ))
 }
 
 /// A warning that the member may have been the primary before, and would return as a second one.
 fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<String> {
-    let has_manager = situation.topology.has_failover_manager();
-    let primary = current_primary(situation, member).filter(|_| !has_manager)?;
+    if situation.topology.has_failover_manager() {
+        return None;
+    }
+    let primary = current_primary(situation, member)?;
     let pod_name = &member.row.pod;
     Some(format!(
         "stop here if somebody promoted {primary} by hand after {pod_name} had failed: there would \
@@ -209,11 +222,14 @@ fn current_primary<'s>(
     situation: &'s Situation<'_>,
     member: &MemberVolumes<'_>,
 ) -> Option<&'s PodName> {
+    if member.row.role.value().is_some() {
+        return None;
+    }
     let primary = situation
         .topology
         .primaries()
-        .find(|one| one.pod != member.row.pod)?;
-    member.row.role.value().is_none().then_some(&primary.pod)
+        .find(|primary| primary.pod != member.row.pod)?;
+    Some(&primary.pod)
 }
 
 /// The other members that are not ready.

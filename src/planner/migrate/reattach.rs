@@ -20,7 +20,8 @@ pub(super) fn plan_reattach(
     requested_node: Option<&Node>,
     request: &Migrate,
 ) -> MoveSteps {
-    let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
+    let source = &member.node.meta.name;
+    let pod_name = &member.row.pod;
     let candidates = fit::candidates(situation, member);
     let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let mut maintenance = MaintenanceSteps::of(situation, member);
@@ -58,6 +59,7 @@ pub(super) fn plan_reattach(
     notes.extend(ignored_flags_note(request));
     notes.extend(stays_cordoned_note(member));
     notes.extend(restart_notes(situation, member));
+
     MoveSteps {
         to: sole_candidate.map(Node::name),
         summary: format!(
@@ -77,9 +79,10 @@ pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
     let has_copy_flags = request.copy.image.is_some()
         || request.copy.bytes_per_second.is_some()
         || request.copy.verify_all;
-    has_copy_flags.then(|| {
-        "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned()
-    })
+    if !has_copy_flags {
+        return None;
+    }
+    Some("nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
 }
 
 /// Waits for the member on another node. Detaching is never forced: the old node might still write
@@ -100,6 +103,7 @@ pub(super) fn wait_reattached_step(
         .iter()
         .map(|volume| volume.claim.meta.name.clone())
         .collect();
+
     Step {
         when: When::Always,
         requires: Vec::new(),

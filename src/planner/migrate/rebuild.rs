@@ -33,13 +33,18 @@ const HAS_COPY: &str = "another member must have a complete copy of the data";
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.row.pod;
     let mut objections = Vec::from_iter(helper::plan_fill(situation, name).objection);
-    if objections.iter().any(|one| !one.can_be_overridden()) {
+    if objections
+        .iter()
+        .any(|objection| !objection.can_be_overridden())
+    {
         return objections;
     }
+
     objections.extend(check_other_copies(situation, name));
     if situation.is_primary(name) {
         return objections;
     }
+
     objections.extend(check_own_data(situation, member));
     objections.extend(
         source_claims(situation, name)
@@ -58,23 +63,27 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
                     ))
             }),
     );
+
     let misrouted = situation
         .database
         .findings
         .iter()
-        .find(|one| one.code == Code::WritesToReplica);
-    let routed = match clients::no_writes_routed(situation, name) {
-        Verdict::Fails(Objection { measured: why, .. }) => Some(why),
-        Verdict::Holds => None,
-    };
-    let writes = misrouted
-        .map(Finding::message)
-        .or(routed.filter(|_| situation.topology.has_manual_roles()));
-    objections.extend(writes.map(|why| {
-        Rule::Clients
-            .permanent(why)
-            .limit("clients must not write to an empty member")
-    }));
+        .find(|finding| finding.code == Code::WritesToReplica);
+    let mut writes = misrouted.map(Finding::message);
+    if writes.is_none()
+        && situation.topology.has_manual_roles()
+        && let Verdict::Fails(routed) = clients::no_writes_routed(situation, name)
+    {
+        writes = Some(routed.measured);
+    }
+
+    if let Some(why) = writes {
+        objections.push(
+            Rule::Clients
+                .permanent(why)
+                .limit("clients must not write to an empty member"),
+        );
+    }
     objections
 }
 
@@ -91,58 +100,64 @@ pub(in crate::planner) fn check_other_copies(
             .and_then(|member| member.followers.as_ref())
             .filter(|all| !all.is_empty());
         let doubts = [Code::TwoPrimaries, Code::StalePrimary, Code::PrimaryBehind];
-        let why = match (
-            situation
-                .database
-                .findings
-                .iter()
-                .find(|one| doubts.contains(&one.code)),
-            followers,
-        ) {
-            (Some(doubt), _) => doubt.message(),
-            _ if situation.is_primary(name) => format!("{name} is the primary"),
-            _ if topology.primaries().count() != 1 => {
-                "no other member is known to be the only primary".to_owned()
-            }
-            (None, followers) => format!("{} replicate from {name}", list(followers?)),
+        let doubt = situation
+            .database
+            .findings
+            .iter()
+            .find(|finding| doubts.contains(&finding.code));
+        let why = if let Some(doubt) = doubt {
+            doubt.message()
+        } else if situation.is_primary(name) {
+            format!("{name} is the primary")
+        } else if topology.primaries().count() != 1 {
+            "no other member is known to be the only primary".to_owned()
+        } else {
+            let followers = followers?;
+            format!("{} replicate from {name}", list(followers))
         };
         return refuse(ObjectionKind::Permanent, why);
     }
-    // Where one member can start the cluster alone, each has all data.
-    if situation.recovery().is_some() && topology.serving().any(|one| one.pod != *name) {
+
+    // If the engine can recover a cluster from a single member, every member has all data.
+    if situation.recovery().is_some() && topology.serving().any(|other| other.pod != *name) {
         let split = topology
             .findings
             .iter()
-            .find(|one| one.code == Code::TwoPrimaries)?;
+            .find(|finding| finding.code == Code::TwoPrimaries)?;
         return refuse(ObjectionKind::Permanent, split.message());
     }
+
     if let Some(other) = topology
         .members
         .iter()
-        .find(|one| one.pod != *name && one.role != Known::Value(Role::Peer))
+        .find(|other| other.pod != *name && other.role != Known::Value(Role::Peer))
     {
         return refuse(
             ObjectionKind::Transient,
             format!("{} is not known to be in the cluster", other.pod),
         );
     }
+
     let unknown = topology
         .objections
         .iter()
-        .find(|one| !one.is_about(name) && one.is_unknown())
-        .map(|one| one.measured.as_str());
+        .find(|objection| !objection.is_about(name) && objection.is_unknown())
+        .map(|objection| objection.measured.as_str());
     let critical = topology
         .findings
         .iter()
-        .find(|one| one.severity == Severity::Critical)
+        .find(|finding| finding.severity == Severity::Critical)
         .map(Finding::message);
-    if let Some(why) = critical
-        .as_deref()
-        .or(unknown)
-        .or((topology.members.len() < 2).then_some("there is no other member"))
-    {
+    if let Some(why) = critical.as_deref().or(unknown) {
         return refuse(ObjectionKind::Unknown, why.to_owned());
     }
+    if topology.members.len() < 2 {
+        return refuse(
+            ObjectionKind::Unknown,
+            "there is no other member".to_owned(),
+        );
+    }
+
     let lost = topology
         .parts
         .iter()
@@ -185,42 +200,41 @@ pub(super) fn source_claims<'s>(
 
 /// Refuses if the primary may have started empty, so that the member has the data of the database.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
-    let (name, topology) = (&member.row.pod, &situation.topology);
+    let name = &member.row.pod;
+    let topology = &situation.topology;
     let is_replicating = topology
         .member(name)
-        .is_some_and(|one| one.receiving == Some(Known::Value(true)));
-    let is_older =
-        |one: &&MemberVolume<'_>| match one.volume.phase_since.filter(|_| one.volume.is_fenced()) {
-            // Members that elect choose one with older volumes, which has filled the others.
-            Some(fenced) if topology.is_peer_cluster() || situation.recovery().is_some() => {
-                source_claims(situation, name).all(|source| source.meta.created > Some(fenced))
-            }
-            Some(fenced) => {
-                source_claims(situation, name).any(|source| source.meta.created > Some(fenced))
-            }
-            None => !is_replicating && one.claim.predates(source_claims(situation, name)),
+        .is_some_and(|member| member.receiving == Some(Known::Value(true)));
+    let is_older = |own: &&MemberVolume<'_>| {
+        let mut sources = source_claims(situation, name);
+        let fenced_at = match own.volume.phase_since {
+            Some(since) if own.volume.is_fenced() => since,
+            Some(_) | None => return !is_replicating && own.claim.predates(sources),
         };
+        let is_newer = |source: &Claim| source.meta.created > Some(fenced_at);
+        if topology.is_peer_cluster() || situation.recovery().is_some() {
+            // One older volume is enough: its member wins the election, and the others resync.
+            sources.all(is_newer)
+        } else {
+            sources.any(is_newer)
+        }
+    };
     let is_alone = !topology.is_peer_cluster()
         && !member.is_absent
         && topology
             .members
             .iter()
-            .all(|one| one.receiving != Some(Known::Value(true)));
-    let why = (topology
-        .has_several_clusters()
-        .then(|| "the members have the data of different clusters".to_owned()))
-    .or_else(|| {
-        member
-            .volumes
-            .iter()
-            .find(is_older)
-            .map(|one| objections::older_claim(&one.claim.name()))
-    })
-    .or_else(|| {
-        is_alone.then(|| {
-            "no member replicates from the primary, which may have started empty".to_owned()
-        })
-    })?;
+            .all(|other| other.receiving != Some(Known::Value(true)));
+
+    let why = if topology.has_several_clusters() {
+        "the members have the data of different clusters".to_owned()
+    } else if let Some(older) = member.volumes.iter().find(is_older) {
+        objections::older_claim(&older.claim.name())
+    } else if is_alone {
+        "no member replicates from the primary, which may have started empty".to_owned()
+    } else {
+        return None;
+    };
     let hint = format!("data that only {name} has stays on its old volume, until `cleanup`");
     Some(Rule::Diverged.permanent(why).limit(HAS_COPY).hint(hint))
 }
@@ -257,17 +271,15 @@ pub(super) fn plan_rebuild(
     may_change_role: bool,
 ) -> MoveSteps {
     let relocation = &build_relocation(situation, member, target, request);
-    let (pod, fill) = (
-        &relocation.member,
-        helper::plan_fill(situation, &relocation.member),
-    );
+    let pod = &relocation.member;
+    let fill = helper::plan_fill(situation, &relocation.member);
 
     // A rejoin that has failed leaves its helper pod.
-    let mut prepare = Vec::from_iter(
-        relocation
-            .was_fenced
-            .then(|| helper::delete_step(pod, &situation.bound_volumes(pod))),
-    );
+    let mut prepare = Vec::new();
+    if relocation.was_fenced {
+        prepare.push(helper::delete_step(pod, &situation.bound_volumes(pod)));
+    }
+
     prepare.extend([
         stage_step(
             Stage::Protect,
@@ -283,12 +295,15 @@ pub(super) fn plan_rebuild(
         ),
     ]);
     prepare.extend(fill.before.clone());
-    let volumes = (HelperVolumes::Replacements, Some(target.name()));
-    prepare.extend(
-        fill.clone
-            .iter()
-            .flat_map(|clone| helper::steps((pod, &relocation.container), volumes.clone(), clone)),
-    );
+    if let Some(clone) = &fill.clone {
+        prepare.extend(helper::steps(
+            pod,
+            &relocation.container,
+            HelperVolumes::Replacements,
+            Some(target.name()),
+            clone,
+        ));
+    }
 
     let replace = if member.is_absent {
         replace_absent(situation, relocation)
@@ -298,35 +313,43 @@ pub(super) fn plan_rebuild(
             member,
             relocation,
             request,
-            (&fill, may_change_role),
+            &fill,
+            may_change_role,
         )
     };
-    let unblock = (!member.is_absent).then(|| {
-        stage_step(
+
+    let mut resync = Vec::new();
+    if !member.is_absent {
+        resync.push(stage_step(
             Stage::UnblockNode,
             relocation,
             no_undo("the taint is temporary"),
             API_STAGE_TIMEOUT,
-        )
-    });
-    let resync = Phase::of(unblock.into_iter().chain(resync_steps(relocation, &fill)));
+        ));
+    }
+
+    resync.extend(resync_steps(relocation, &fill));
 
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     let until_swapped = std::iter::once(Phase::of(prepare))
         .chain(replace)
         .map(|phase| phase.holding([replicas.clone()]));
-    // The failover has asked already.
+
+    // For a fenced member, the user has confirmed during the failover that its node is off.
     let silent = situation
         .node_of(pod)
         .filter(|node| situation.is_silent(node) && !relocation.was_fenced);
+
     // The scheduler places a member whose volumes other nodes can mount.
     let is_local = member
         .volumes
         .iter()
-        .any(|one| situation.pinned_node(one.volume).is_some());
-    let to = relocation
-        .required_node()
-        .or_else(|| is_local.then(|| target.name()));
+        .any(|own| situation.pinned_node(own.volume).is_some());
+    let mut to = relocation.required_node();
+    if to.is_none() && is_local {
+        to = Some(target.name());
+    }
+
     let neighbours = to
         .iter()
         .flat_map(|node| neighbour_notes(situation, member, node.as_str()));
@@ -341,7 +364,7 @@ pub(super) fn plan_rebuild(
         notes,
         confirmations: Vec::from_iter(silent.map(|node| node_off_confirmation(node.as_str()))),
         max_downtime: None,
-        phases: until_swapped.chain([resync]).collect(),
+        phases: until_swapped.chain([Phase::of(resync)]).collect(),
     }
 }
 
@@ -352,13 +375,17 @@ fn replace_running(
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
     request: &Migrate,
-    (fill, may_change_role): (&Rebuild, bool),
+    fill: &Rebuild,
+    may_change_role: bool,
 ) -> Vec<Phase> {
     let pod = &relocation.member;
     // An undo does not wait for replication, which may be broken on the old volumes.
-    let waits = member.row.state == PodState::Ready && !relocation.may_have_diverged;
-    let ready = waits.then_some(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
-    let block = Phase::of(block_node_steps(relocation, Vec::from_iter(ready)));
+    let mut ready = Vec::new();
+    if member.row.state == PodState::Ready && !relocation.may_have_diverged {
+        ready.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
+    }
+
+    let block = Phase::of(block_node_steps(relocation, ready));
 
     let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
     let evict = evict(
@@ -370,6 +397,7 @@ fn replace_running(
     );
     let mut eviction = eviction_phase(situation, member, evict);
     guard_sources(&mut eviction.undo, relocation);
+
     // The eviction stops the current pod, which may be newer than the plan.
     let reserve = reserve_step(
         situation,
@@ -382,8 +410,10 @@ fn replace_running(
 
     let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
     swap.ensures.push(runs_on_new_volumes(relocation));
-    swap.ensures
-        .extend(fill.resynced_when.clone().filter(|_| fill.after.is_empty()));
+    if fill.after.is_empty() {
+        swap.ensures.extend(fill.resynced_when.clone());
+    }
+
     let mut swap = Phase {
         outage: Some(Outage::Down),
         ..Phase::of([swap])
@@ -391,7 +421,7 @@ fn replace_running(
     let old_volumes = relocation
         .claims
         .iter()
-        .map(|one| Check::Volume(one.volume.clone(), VolumeIs::Reachable));
+        .map(|relocated| Check::Volume(relocated.volume.clone(), VolumeIs::Reachable));
     swap.undo.requires_if_finished.extend(old_volumes);
     if relocation.may_have_diverged || may_change_role {
         let why = format!(
@@ -406,40 +436,34 @@ fn replace_running(
 /// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
 /// ones, whatever becomes of its node.
 fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Phase> {
-    let (pod, volumes) = (
-        &relocation.member,
-        situation.bound_volumes(&relocation.member),
-    );
-    let fence = (!relocation.was_fenced).then(|| failover::set_fence(pod, &volumes, true));
-    let delete = situation
-        .pod(pod)
-        .filter(|found| found.node.is_some())
-        .map(|found| {
-            let (pod, undo) = (
-                ObjectRef::of(&found.meta),
-                no_undo("the StatefulSet recreates the pod"),
-            );
-            let deleted = Check::Pod(pod.clone(), PodIs::Deleted);
-            let step = Step::observed(
-                Effect::DeletePod {
-                    pod,
-                    grace_seconds: 0,
-                },
-                deleted,
-                undo,
-                API_STAGE_TIMEOUT,
-            );
-            Step {
-                when: When::UnlessApplied,
-                ..step
-            }
+    let pod = &relocation.member;
+    let volumes = situation.bound_volumes(&relocation.member);
+    let mut stop = Vec::new();
+    if !relocation.was_fenced {
+        stop.push(failover::set_fence(pod, &volumes, true));
+    }
+    if let Some(found) = situation.pod(pod)
+        && found.node.is_some()
+    {
+        let pod = ObjectRef::of(&found.meta);
+        let deleted = Check::Pod(pod.clone(), PodIs::Deleted);
+        let delete = Effect::DeletePod {
+            pod,
+            grace_seconds: 0,
+        };
+        let undo = no_undo("the StatefulSet recreates the pod");
+        stop.push(Step {
+            when: When::UnlessApplied,
+            ..Step::observed(delete, deleted, undo, API_STAGE_TIMEOUT)
         });
+    }
+
     let reserve = reserve_step(
         situation,
         relocation,
         MemberIs::NotScheduled { terminating: None },
     );
-    let mut stop: Vec<Step> = fence.into_iter().chain(delete).chain([reserve]).collect();
+    stop.push(reserve);
     stop[0].requires.push(has_other_copy(situation, pod));
 
     let why = format!("{pod} may have been a primary, so it does not return to its old volumes");
@@ -456,7 +480,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
             why,
         },
     );
-    let claims: Vec<_> = volumes.into_iter().map(|one| one.claim).collect();
+    let claims: Vec<_> = volumes.into_iter().map(|volume| volume.claim).collect();
     swap.ensures.push(Check::Member(
         pod.clone(),
         MemberIs::ScheduledOn {
@@ -464,6 +488,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
             claims: claims.clone(),
         },
     ));
+
     let undo = UndoRules {
         requires: vec![Check::ClaimsKept(claims)],
         ..UndoRules::default()
@@ -501,8 +526,9 @@ fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
         ensures,
         ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT)
     });
-    // Only now: if the source has lost its data, the old volume is safest while no member runs on
-    // it.
+
+    // The PVCs of the sources are checked only now: if a source has lost its data, the old volume
+    // is safest while no member runs on it.
     let finalize = stage_step(
         Stage::Finalize,
         relocation,
@@ -520,7 +546,7 @@ fn runs_on_new_volumes(relocation: &Relocation) -> Check {
     let claims = relocation
         .claims
         .iter()
-        .map(|one| one.claim.clone())
+        .map(|relocated| relocated.claim.clone())
         .collect();
     Check::Member(
         relocation.member.clone(),
@@ -540,10 +566,8 @@ fn has_other_copy(situation: &Situation<'_>, pod: &PodName) -> Check {
 }
 
 fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool) -> String {
-    let (pod, start) = (
-        &member.row.pod,
-        if is_cloned { "as a replica" } else { "empty" },
-    );
+    let pod = &member.row.pod;
+    let start = if is_cloned { "as a replica" } else { "empty" };
     let down = if member.is_absent {
         format!("{pod} is down: it")
     } else {
@@ -555,10 +579,8 @@ fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool)
 
 /// Reserves the target node for the member, once it has `stopped`.
 fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: MemberIs) -> Step {
-    let (undo, timeout) = (
-        no_undo("the undo of an earlier step deletes the new volumes"),
-        situation.pod_stop_seconds(),
-    );
+    let undo = no_undo("the undo of an earlier step deletes the new volumes");
+    let timeout = situation.pod_stop_seconds();
     let requires = vec![
         Check::Member(relocation.member.clone(), stopped),
         Check::Set(SetHas::Replicas(situation.workload.replicas)),
@@ -574,7 +596,7 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> 
     let kept = relocation
         .claims
         .iter()
-        .map(|one| Check::Volume(one.volume.clone(), VolumeIs::Kept));
+        .map(|relocated| Check::Volume(relocated.volume.clone(), VolumeIs::Kept));
     let others = [
         has_other_copy(situation, &relocation.member),
         Check::Set(SetHas::Replicas(situation.workload.replicas)),
@@ -607,6 +629,7 @@ fn notes(
              and configuration"
         ));
     }
+
     if !member.is_absent {
         notes.push(format!(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"
@@ -627,7 +650,7 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
     let volumes: Vec<String> = relocation
         .claims
         .iter()
-        .map(|one| format!("pv/{}", one.volume.name))
+        .map(|relocated| format!("pv/{}", relocated.volume.name))
         .collect();
     let undo = kubectl(
         "stateful undo {} -n {}",
@@ -638,7 +661,8 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
     } else {
         format!("; until then, or the next change, `{undo}` restores the old volumes")
     };
-    let (pod, cleanup) = (&relocation.member, situation.cleanup_command());
+    let pod = &relocation.member;
+    let cleanup = situation.cleanup_command();
     format!(
         "the old data of {pod} stays on {} until `{cleanup}` deletes it{undo}",
         list(&volumes)

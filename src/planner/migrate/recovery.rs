@@ -40,7 +40,7 @@ impl<'a> Objects<'a> {
                         .relocation
                         .claims
                         .iter()
-                        .any(|one| one.claim.name == claim.name.0)
+                        .any(|relocated| relocated.claim.name == claim.name.0)
             });
             is_for_member
                 && volume.meta.labels.get(HELPER_LABEL) == Some(&run.0)
@@ -72,7 +72,7 @@ impl<'a> Objects<'a> {
         self.snapshot
             .nodes
             .iter()
-            .find(|one| one.meta.uid == node.uid && one.is_ready())
+            .find(|found| found.meta.uid == node.uid && found.is_ready())
     }
 
     /// A missing or a pending pod alone proves nothing: the member may have run, and been deleted
@@ -94,9 +94,10 @@ impl<'a> Objects<'a> {
                 return NewestData::Replaced(claim);
             }
         }
+
         let target = self.relocation.required_node();
         let is_off_target =
-            |pod: &&Pod| pod.node.is_none() || target.is_some() && pod.node != target;
+            |pod: &&Pod| pod.node.is_none() || (target.is_some() && pod.node != target);
         let waiting_pod = self
             .pod()
             .filter(is_off_target)
@@ -104,6 +105,7 @@ impl<'a> Objects<'a> {
         let is_unused = |volume: &Volume| {
             volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod
         };
+
         // With one volume on each node, or behind the gate, no pod can be scheduled.
         if has_old_volume || self.swapped_volumes().all(is_unused) {
             NewestData::Old
@@ -126,7 +128,9 @@ pub(in crate::planner) fn are_new_volumes_unused(
     {
         return Verdict::unknown(gap.to_string());
     }
-    let (member, source) = (&relocation.member, &relocation.source.node.name);
+
+    let member = &relocation.member;
+    let source = &relocation.source.node.name;
     let undo_to_old =
         format!("`undo --volume old` restarts {member} with the older data on {source}");
     match (Objects {
@@ -167,9 +171,12 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         );
         let is_decided = run.plan.volume == Some(VolumeChoice::Old)
             || run.plan.volume == Some(VolumeChoice::Current);
-        return (is_replaced && !is_decided)
-            .then_some(RunState::NeedsOverride { command: "resume" });
+        if !is_replaced || is_decided {
+            return None;
+        }
+        return Some(RunState::NeedsOverride { command: "resume" });
     }
+
     let (swap, relocation) = run
         .plan
         .stage(Stage::Swap)
@@ -184,6 +191,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         .plan
         .stage(Stage::Finalize)
         .is_some_and(|(step, _)| run.progress(step) != Progress::Waiting);
+
     Some(match objects.newest_data() {
         // The last stage removes the labels by which the new volumes are known.
         NewestData::Replaced(claim)
@@ -191,7 +199,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
                 && !objects.swapped_volumes().any(|new| {
                     new.claim
                         .as_ref()
-                        .is_some_and(|one| one.name == claim.name())
+                        .is_some_and(|reference| reference.name == claim.name())
                 }) =>
         {
             RunState::NeedsResume

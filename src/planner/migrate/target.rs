@@ -15,6 +15,7 @@ pub(super) fn choose<'a>(
     member
         .require_attachments(situation)
         .map_err(|objection| vec![objection])?;
+
     let nodes = &situation.snapshot.nodes;
     let requested_node = match requested_node {
         None => None,
@@ -44,12 +45,13 @@ pub(super) fn choose<'a>(
     {
         return Ok(Destination::Node(node));
     }
+
     let eligible = fit::candidates(situation, member).into_iter();
     let has_primary = |node: &Node| {
         situation
             .topology
             .primaries()
-            .any(|one| situation.node_of(&one.pod) == Some(&node.name()))
+            .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
     };
     let emptiest = eligible.min_by_key(|node| {
         (
@@ -81,7 +83,9 @@ pub(super) fn objections(
     if target.meta.uid == member.node.meta.uid && !member.stays {
         return vec![already_on_node(member)];
     }
-    // A migration reserves a node for some seconds. On the member's own node, it is this migration.
+
+    // The taint of a migration reserves a node only for some seconds. On the member's own node, the
+    // taint belongs to this migration.
     let (reservations, taints): (Vec<_>, Vec<_>) = target
         .taints
         .iter()
@@ -127,16 +131,18 @@ pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
 pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.node.meta.name;
     let mut objections = Vec::new();
-    for volume in member.copied().filter(|_| !member.stays) {
-        let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else {
-            continue;
-        };
-        let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
-        objections.push(Rule::Volume.permanent(measured).limit(format!(
-            "the PV must be on {name}, where {} runs",
-            member.row.pod
-        )));
+    if !member.stays {
+        for volume in member.copied() {
+            if let Some(node) = &volume.pinned_to
+                && node != name
+            {
+                let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
+                let rule = format!("the PV must be on {name}, where {} runs", member.row.pod);
+                objections.push(Rule::Volume.permanent(measured).limit(rule));
+            }
+        }
     }
+
     if member.volumes.is_empty() && !member.row.claims.is_empty() {
         let measured = format!(
             "no PVC of {} comes from a volumeClaimTemplate",

@@ -13,15 +13,15 @@ use crate::planner::Situation;
 /// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet
 /// renews its lease every 10 s; after 40 to 50 s without renewal, Kubernetes marks the node as not
 /// ready.
+/// <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>
 const UNREACHABLE_SECONDS: i64 = 60;
 
 /// The out-of-service taint.
 pub(super) fn taint() -> Taint {
-    let [key, effect] = [OUT_OF_SERVICE_TAINT, "NoExecute"].map(str::to_owned);
     Taint {
-        key,
+        key: OUT_OF_SERVICE_TAINT.to_owned(),
         value: String::new(),
-        effect,
+        effect: "NoExecute".to_owned(),
     }
 }
 
@@ -31,7 +31,7 @@ pub(super) fn last_heartbeat(situation: &Situation<'_>, node: &Node) -> Option<T
         .snapshot
         .heartbeats
         .iter()
-        .find(|one| one.node.0 == node.meta.name);
+        .find(|heartbeat| heartbeat.node.0 == node.meta.name);
     lease.and_then(|heartbeat| heartbeat.renewed)
 }
 
@@ -51,10 +51,12 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
                 .limit(rule),
         );
     }
+
     // The node already has the taint.
     if member.node.is_out_of_service() {
         return objections;
     }
+
     objections.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let measured = format!(
@@ -79,13 +81,14 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
             "the kubelet of {name} reports that it is not ready ({})",
             ready.reason
         );
-        return objection(ObjectionKind::Transient, measured, rule).map(|one| {
-            one.hint(format!(
+        return objection(ObjectionKind::Transient, measured, rule).map(|objection| {
+            objection.hint(format!(
                 "fix {name}, or power it off: `{}`",
                 kubectl("describe node {}", &[&name])
             ))
         });
     }
+
     if let Some(gap) = situation.snapshot.gap(Resource::Heartbeats) {
         return objection(
             ObjectionKind::Unknown,
@@ -93,6 +96,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
             rule,
         );
     }
+
     let Some(since) = last_heartbeat(situation, node) else {
         return objection(
             ObjectionKind::Unknown,
@@ -100,10 +104,12 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
             rule,
         );
     };
+
     let seconds = unreachable_seconds(situation, since);
     if seconds >= UNREACHABLE_SECONDS {
         return None;
     }
+
     let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
     let rule = format!(
         "a node is considered powered off after {UNREACHABLE_SECONDS} s without a heartbeat"
@@ -112,7 +118,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         "power it off, and try again in {} s",
         UNREACHABLE_SECONDS - seconds.max(0)
     );
-    objection(ObjectionKind::Transient, measured, &rule).map(|one| one.hint(hint))
+    objection(ObjectionKind::Transient, measured, &rule).map(|objection| objection.hint(hint))
 }
 
 /// Whether a node has sent no heartbeat since the plan was made. The times are only compared for
@@ -132,6 +138,7 @@ pub(in crate::planner) fn is_unreachable(
             ));
         }
     }
+
     let Some(node) = snapshot
         .nodes
         .iter()
@@ -142,6 +149,7 @@ pub(in crate::planner) fn is_unreachable(
     if node.is_ready() {
         return Verdict::broken(format!("node/{name} is ready: it is not off"));
     }
+
     match last_heartbeat(situation, node) {
         Some(now) if now == since => Verdict::Holds,
         Some(_) => Verdict::broken(format!("node/{name} has sent a heartbeat: it is not off")),

@@ -3,8 +3,7 @@
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
 use crate::model::{
-    Attachment, Claim, Gap, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid,
-    Volume,
+    Attachment, Claim, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid, Volume,
 };
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
@@ -57,34 +56,34 @@ impl<'a> MemberVolumes<'a> {
         let is_lost = |node| !situation.node(node).is_some_and(Node::is_ready);
         let is_absent = request.strategy == Strategy::Rebuild
             && (situation.is_fenced(name) || situation.node_of(name).is_some_and(is_lost));
-        let is_rebuild = request.may_stay && request.strategy == Strategy::Rebuild || is_absent;
+        let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
         let adjusted = |mut member: Self| {
             let node = member.node;
             let can_stay = node.is_ready() && !node.unschedulable;
             member.is_absent = is_absent;
-            member.stays = is_absent
-                || request.may_stay
-                    && request
-                        .to
-                        .as_ref()
-                        .map_or(can_stay || !is_rebuild, |to| *to == node.name());
-            for one in &mut member.volumes {
+            let is_target = match &request.to {
+                Some(to) => *to == node.name(),
+                None => can_stay || !is_rebuild,
+            };
+            member.stays = is_absent || (request.may_stay && is_target);
+            for volume in &mut member.volumes {
                 let change = request
                     .volume
                     .as_ref()
-                    .filter(|change| change.template == one.template);
-                one.is_replaced = change.is_some()
-                    || is_rebuild && node.is_ready()
-                    || one.is_replaced && !member.stays;
-                one.class = change
+                    .filter(|change| change.template == volume.template);
+                volume.is_replaced = change.is_some()
+                    || (is_rebuild && node.is_ready())
+                    || (volume.is_replaced && !member.stays);
+                volume.class = change
                     .and_then(|change| change.class.clone())
-                    .or(one.class.take());
+                    .or(volume.class.take());
             }
             member
         };
-        if !is_rebuild || situation.node_of(name).is_some() && !is_absent {
+        if !is_rebuild || (situation.node_of(name).is_some() && !is_absent) {
             return Self::of(situation, name).map(adjusted);
         }
+
         // The member has no node to leave, so it is planned as if it stayed on its target.
         let mut nodes: Vec<&Node> = situation
             .snapshot
@@ -96,7 +95,7 @@ impl<'a> MemberVolumes<'a> {
             situation
                 .topology
                 .primaries()
-                .any(|one| situation.node_of(&one.pod) == Some(&node.name()))
+                .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
         };
         nodes.sort_by_key(|node| (target::members_on(situation, node), has_primary(node)));
         for node in nodes {
@@ -105,6 +104,7 @@ impl<'a> MemberVolumes<'a> {
                 return Ok(member);
             }
         }
+
         Err(fit::unsuitable_nodes(
             request.to.as_ref().map_or("all nodes", NodeName::as_str),
             &format!("cannot run {name}"),
@@ -114,15 +114,15 @@ impl<'a> MemberVolumes<'a> {
     /// Applies the decisions of a plan.
     pub(super) fn apply(&mut self, relocation: &Relocation) {
         self.stays = relocation.is_in_place();
-        for one in &mut self.volumes {
+        for volume in &mut self.volumes {
             let planned = relocation
                 .claims
                 .iter()
-                .find(|planned| planned.template == one.template);
-            one.is_replaced = planned.is_some();
-            one.class = planned
+                .find(|planned| planned.template == volume.template);
+            volume.is_replaced = planned.is_some();
+            volume.class = planned
                 .and_then(|planned| Some(planned.new.as_ref()?.class.clone()))
-                .or(one.class.take());
+                .or(volume.class.take());
         }
     }
 
@@ -131,7 +131,7 @@ impl<'a> MemberVolumes<'a> {
         self.stays
             || self
                 .copied()
-                .any(|one| one.pinned_to.is_none() || one.class != one.claim.class)
+                .any(|volume| volume.pinned_to.is_none() || volume.class != volume.claim.class)
     }
 
     /// Finds a member with its node. The volumes that are pinned to that node are replaced.
@@ -151,7 +151,9 @@ impl<'a> MemberVolumes<'a> {
             .rows
             .iter()
             .find(|row| row.pod == *member && row.wanted);
-        // A controller creates no pod while a lower ordinal is down.
+
+        // A fenced member may have no pod: with `OrderedReady`, none is created while a lower
+        // ordinal is down.
         let future = situation.is_fenced(member).then(|| ObjectRef {
             name: member.to_string(),
             uid: Uid::default(),
@@ -160,18 +162,26 @@ impl<'a> MemberVolumes<'a> {
             .pod(member)
             .map(|pod| ObjectRef::of(&pod.meta))
             .or(future);
-        let current_node =
-            node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
-        let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
-            let measured = if row.is_some() {
-                format!("{member} is not scheduled on a node")
-            } else {
-                format!("{member} is not in the range of the StatefulSet")
-            };
-            return Err(Rule::NotReady
+        let current_node = node.and_then(|node| {
+            snapshot
+                .nodes
+                .iter()
+                .find(|found| found.meta.name == node.0)
+        });
+        let not_running = |measured: String| {
+            Rule::NotReady
                 .transient(measured)
-                .limit("only running members can be migrated"));
+                .limit("only running members can be migrated")
         };
+        let Some(row) = row else {
+            return Err(not_running(format!(
+                "{member} is not in the range of the StatefulSet"
+            )));
+        };
+        let Some((pod, node)) = pod.zip(current_node) else {
+            return Err(not_running(format!("{member} is not scheduled on a node")));
+        };
+
         let set = situation.workload;
         let mut volumes = Vec::new();
         for (template, name) in set.claims_of(member) {
@@ -185,8 +195,10 @@ impl<'a> MemberVolumes<'a> {
                         .iter()
                         .find(|volume| Some(volume.name()) == claim.volume)?;
                     let reference = volume.claim.as_ref()?;
-                    (reference.uid == claim.meta.uid || volume.is_fenced())
-                        .then_some((claim, volume))
+                    if reference.uid != claim.meta.uid && !volume.is_fenced() {
+                        return None;
+                    }
+                    Some((claim, volume))
                 });
             let Some((claim, volume)) = bound else {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
@@ -194,8 +206,10 @@ impl<'a> MemberVolumes<'a> {
                     .permanent(measured)
                     .limit("PVC and PV must refer to each other"));
             };
+
             let pinned_to = situation.pinned_node(volume);
-            let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
+            let is_replaced = pinned_to.is_some();
+            let class = claim.class.clone();
             volumes.push(MemberVolume {
                 template,
                 claim,
@@ -205,6 +219,7 @@ impl<'a> MemberVolumes<'a> {
                 class,
             });
         }
+
         Ok(Self {
             row,
             pod,
@@ -217,9 +232,10 @@ impl<'a> MemberVolumes<'a> {
 
     /// Refuses if a volume is reattached, and the attachments are unknown.
     pub(super) fn require_attachments(&self, situation: &Situation<'_>) -> Result<(), Objection> {
-        self.reattached().next().map_or(Ok(()), |_| {
-            require_resources(situation.snapshot, &REQUIRED_TO_REATTACH)
-        })
+        if self.reattached().next().is_none() {
+            return Ok(());
+        }
+        require_resources(situation.snapshot, &REQUIRED_TO_REATTACH)
     }
 
     /// The volumes that are copied.
@@ -246,8 +262,9 @@ impl<'a> MemberVolumes<'a> {
         situation: &'s Situation<'_>,
         volume: &MemberVolume<'_>,
     ) -> Option<&'s Attachment> {
-        let is_match = |one: &&Attachment| {
-            one.volume.as_ref() == Some(&volume.volume.name()) && one.node == self.node.name()
+        let is_match = |attachment: &&Attachment| {
+            attachment.volume.as_ref() == Some(&volume.volume.name())
+                && attachment.node == self.node.name()
         };
         situation.snapshot.attachments.iter().find(is_match)
     }
@@ -277,9 +294,10 @@ impl<'a> MemberVolumes<'a> {
 
 /// Refuses if one of these resources could not be read.
 fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
-    let unread = |gap: &Gap| Rule::NotRead.unknown(gap.to_string());
-    needed
-        .iter()
-        .find_map(|resource| snapshot.gap(*resource))
-        .map_or(Ok(()), |gap| Err(unread(gap)))
+    for resource in needed {
+        if let Some(gap) = snapshot.gap(*resource) {
+            return Err(Rule::NotRead.unknown(gap.to_string()));
+        }
+    }
+    Ok(())
 }

@@ -239,8 +239,8 @@ pub(super) fn measure_elsewhere(
             REQUEST_TIMEOUT,
         )
     });
-    let volumes = (HelperVolumes::Fenced(failed.volumes.clone()), None);
-    let [run, delete] = helper::steps((&failed.pod, &failed.container), volumes, measurement);
+    let volumes = HelperVolumes::Fenced(failed.volumes.clone());
+    let [run, delete] = helper::steps(&failed.pod, &failed.container, volumes, None, measurement);
     let undo = Undo::by(
         delete.effect.clone(),
         AppliedWhen::Idempotent,
@@ -528,12 +528,14 @@ pub(in crate::planner) fn rejoin(
     };
     match (prepare, demote) {
         (Some(rejoin), _) => {
-            let volumes = (
-                HelperVolumes::Fenced(failed.volumes.clone()),
+            let volumes = HelperVolumes::Fenced(failed.volumes.clone());
+            let [mut run, delete] = helper::steps(
+                &failed.pod,
+                &failed.container,
+                volumes,
                 failed.node.clone(),
+                &rejoin,
             );
-            let [mut run, delete] =
-                helper::steps((&failed.pod, &failed.container), volumes, &rejoin);
             run.requires = stopped
                 .into_iter()
                 .chain(fenced_checks(situation, failed))

@@ -2,8 +2,10 @@
 //! second one depends on what the first finds.
 //!
 //! ```text
-//! read      fence each member whose server does not respond; a helper pod records its position on its PVC
-//! recover   fence the members whose data is discarded; start the newest one alone; let the other survivors join
+//! read      fence each member whose server does not respond; a helper pod records its position on
+//!           its PVC
+//! recover   fence the members whose data is discarded; start the newest one alone; let the other
+//!           survivors join
 //! ```
 //!
 //! A recorded position is true as long as its fence stands, and ends with it. So the second run
@@ -45,26 +47,29 @@ pub fn recover(
         operation: format!("{}, recovery", situation.display()),
         objections,
     };
-    let recovery = situation
-        .recovery()
-        .filter(|_| needs_recovery(situation))
-        .ok_or_else(|| {
+    let recovery = match situation.recovery() {
+        Some(recovery) if needs_recovery(situation) => recovery,
+        Some(_) | None => {
             let status = format!("see `{}`", situation.command("status", ""));
-            refuse(vec![
+            return Err(refuse(vec![
                 Rule::Changed
                     .permanent("the cluster has a majority again")
                     .hint(status),
-            ])
-        })?;
+            ]));
+        }
+    };
     let positions = positions(situation);
     let mut accepted = request
         .overrides
         .accept(objections(situation, &positions, request))
         .map_err(refuse)?;
 
-    let plan = if positions.iter().any(|one| one.source == Source::Unread) {
-        let phases =
-            steps::read(situation, recovery, &positions).map_err(|one| refuse(vec![one]))?;
+    let plan = if positions
+        .iter()
+        .any(|position| position.source == Source::Unread)
+    {
+        let phases = steps::read(situation, recovery, &positions)
+            .map_err(|objection| refuse(vec![objection]))?;
         let summary = "loses nothing; a second plan then starts the cluster from the newest member"
             .to_owned();
         Plan {
@@ -73,10 +78,11 @@ pub fn recover(
         }
         .with_phases(phases)
     } else {
-        let newest = choose(recovery, &positions, to).map_err(|one| refuse(vec![one]))?;
+        let newest =
+            choose(recovery, &positions, to).map_err(|objection| refuse(vec![objection]))?;
         let discarded: Vec<_> = positions
             .iter()
-            .filter(|one| !newest.includes(recovery, one))
+            .filter(|position| !newest.includes(recovery, position))
             .collect();
         accepted.extend(
             request
@@ -97,13 +103,14 @@ pub fn recover(
             )
         };
         steps::recover(situation, recovery, &positions, newest, plan)
-            .map_err(|one| refuse(vec![one]))?
+            .map_err(|objection| refuse(vec![objection]))?
     };
+
     // Members without a pod get commands too, and are identified by their PVCs.
     let claims: Vec<ObjectRef> = positions
         .iter()
-        .flat_map(|one| situation.bound_volumes(&one.member))
-        .map(|one| one.claim)
+        .flat_map(|position| situation.bound_volumes(&position.member))
+        .map(|volume| volume.claim)
         .collect();
     Ok(Plan { claims, ..plan }.with_step_timeout(request.step_timeout))
 }
@@ -116,27 +123,33 @@ pub fn objections(
 ) -> Vec<Objection> {
     let mut found = common_objections(situation);
     // A rollout cannot end before the cluster runs.
-    found.retain(|one| one.rule != Rule::Rollout);
+    found.retain(|objection| objection.rule != Rule::Rollout);
     found.extend(check_queried(situation).or_else(|| positions::check_read(situation)));
     found.extend(check_outside_members(situation));
     for Position { member, .. } in positions
         .iter()
-        .filter(|one| !situation.topology.has_role(&one.member))
+        .filter(|position| !situation.topology.has_role(&position.member))
     {
         found.extend(check_not_ready(situation, member));
     }
-    let lost: Vec<&Position> = positions.iter().filter(|one| one.is_lost()).collect();
+
+    let lost: Vec<&Position> = positions
+        .iter()
+        .filter(|position| position.is_lost())
+        .collect();
     if lost.len() == positions.len() {
         found.push(no_data("no volume can be read".to_owned()));
     } else {
         found.extend(check_loss(&lost, request));
     }
+
     let rule =
         "the node must be off: members that still run there may be the majority, and accept writes";
-    let silent = silent_nodes(situation, positions).filter(|_| request.is_unattended);
-    found.extend(
-        silent.map(|(node, member)| node_off_unconfirmed(node.as_str(), member.as_str(), rule)),
-    );
+    if request.is_unattended {
+        for (node, member) in silent_nodes(situation, positions) {
+            found.push(node_off_unconfirmed(node.as_str(), member.as_str(), rule));
+        }
+    }
     found
 }
 
@@ -147,14 +160,17 @@ fn check_not_ready(situation: &Situation<'_>, member: &PodName) -> Option<Object
         .containers
         .iter()
         .any(|container| container.readiness_probe);
-    (is_probed && situation.node(pod.node.as_ref()?)?.is_ready()).then(|| {
+    if !is_probed || !situation.node(pod.node.as_ref()?)?.is_ready() {
+        return None;
+    }
+    Some(
         Rule::Unresponsive
             .transient(format!("{member} is ready, but does not respond"))
             .limit("it may be part of a working majority")
             .hint(
                 "if its node has just failed, wait a minute; if it is slow, raise --probe-timeout",
-            )
-    })
+            ),
+    )
 }
 
 /// Members elsewhere can be neither read nor fenced.
@@ -176,22 +192,29 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
         .iter()
         .filter(|name| !is_own(name))
         .collect();
-    (!outside.is_empty()).then(|| {
+    if outside.is_empty() {
+        return None;
+    }
+
+    Some(
         Rule::UpstreamUnknown
             .permanent(format!("the cluster also lists {}", list(&outside)))
             .limit("members without a pod cannot be fenced, and may be the majority")
-            .hint("make sure that they cannot start")
-    })
+            .hint("make sure that they cannot start"),
+    )
 }
 
 /// Without a terminal, only `--accept-loss any` discards data. Its amount cannot be measured.
 fn check_loss(discarded: &[&Position], request: &Promote) -> Option<Objection> {
-    (!discarded.is_empty() && matches!(request.failover, Some(AcceptedLoss::Bytes(_)))).then(|| {
+    if discarded.is_empty() || !matches!(request.failover, Some(AcceptedLoss::Bytes(_))) {
+        return None;
+    }
+    Some(
         Rule::Loss
             .unknown(
                 discarded
                     .iter()
-                    .map(|one| one.describe())
+                    .map(|position| position.describe())
                     .collect::<Vec<_>>()
                     .join("; "),
             )
@@ -199,12 +222,12 @@ fn check_loss(discarded: &[&Position], request: &Promote) -> Option<Objection> {
             .hint(format!(
                 "bring {} back, or pass --accept-loss any",
                 names(discarded)
-            ))
-    })
+            )),
+    )
 }
 
-/// The member from which the cluster starts. Of equal ones, that which needs the least change comes
-/// first.
+/// The member from which the cluster starts. Among members with equal data, a running one is
+/// preferred, because it needs the least change.
 fn choose<'p>(
     recovery: &dyn Recovery,
     positions: &'p [Position],
@@ -212,18 +235,21 @@ fn choose<'p>(
 ) -> Result<&'p Position, Objection> {
     let mut with_data: Vec<&Position> = positions
         .iter()
-        .filter(|one| one.value().is_some_and(|position| position != EMPTY))
+        .filter(|member| member.value().is_some_and(|position| position != EMPTY))
         .collect();
-    with_data.sort_by_key(|one| !one.is_running());
+    with_data.sort_by_key(|position| !position.is_running());
     if let Some(to) = to {
-        let requested = with_data.iter().find(|one| one.member == *to);
+        let requested = with_data.iter().find(|position| position.member == *to);
         return requested
             .copied()
             .ok_or_else(|| no_data(format!("{to} has no data that could be read")));
     }
-    let newest = with_data
-        .iter()
-        .find(|one| with_data.iter().all(|other| one.includes(recovery, other)));
+
+    let newest = with_data.iter().find(|position| {
+        with_data
+            .iter()
+            .all(|other| position.includes(recovery, other))
+    });
     newest.copied().ok_or_else(|| match &with_data[..] {
         [] => no_data("no volume has data that could be read".to_owned()),
         several => Rule::Clusters
@@ -244,7 +270,12 @@ fn no_data(measured: String) -> Objection {
 }
 
 fn names(positions: &[&Position]) -> String {
-    list(&positions.iter().map(|one| &one.member).collect::<Vec<_>>())
+    list(
+        &positions
+            .iter()
+            .map(|position| &position.member)
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn summary(newest: &Position, discarded: &[&Position]) -> String {
@@ -285,6 +316,6 @@ fn silent_nodes<'s>(
 ) -> impl Iterator<Item = (&'s NodeName, &'s PodName)> {
     let nodes = positions
         .iter()
-        .filter_map(|one| Some((situation.node_of(&one.member)?, &one.member)));
+        .filter_map(|position| Some((situation.node_of(&position.member)?, &position.member)));
     nodes.filter(|(node, _)| situation.is_silent(node))
 }

@@ -17,13 +17,13 @@ pub struct Position {
 /// Where a position comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Its server reports this one.
+    /// The member's server reports the position.
     Server(String),
-    /// A helper pod has read this one.
+    /// A helper pod has read the position from the volume.
     Volume(String),
-    /// A helper pod can read it.
+    /// The position is unknown, but a helper pod can read it.
     Unread,
-    /// It cannot be read, for this reason.
+    /// The position cannot be read, for this reason.
     Lost(String),
 }
 
@@ -69,11 +69,12 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
     let Some(recovery) = situation.recovery() else {
         return Vec::new();
     };
+
     let is_arbiter = |pod| {
         situation
             .topology
             .member(pod)
-            .is_some_and(|one| one.stores_data == Known::Value(false))
+            .is_some_and(|member| member.stores_data == Known::Value(false))
     };
     let members: Vec<&PodName> = situation
         .database
@@ -82,10 +83,12 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
         .filter(|row| row.wanted && !is_arbiter(&row.pod))
         .map(|row| &row.pod)
         .collect();
-    // Only a run that was abandoned while it read leaves that. No recovery discards every member.
+
+    // If all members are fenced and none has a position, a run was abandoned while it read them: no
+    // recovery discards every member.
     let are_all_unread = members
         .iter()
-        .all(|one| situation.is_fenced(one) && recorded(situation, one).is_none());
+        .all(|member| situation.is_fenced(member) && recorded(situation, member).is_none());
     let position = |member: &PodName| {
         let running = situation.with_answers(|answers| recovery.position(answers, member));
         let source = match (
@@ -96,7 +99,8 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
             (Some(position), ..) => Source::Server(position),
             (_, _, Some(why)) => Source::Lost(why),
             (_, Some(report), _) => parse(recovery, report),
-            // Its history has ended with an earlier recovery, so its position would mislead.
+            // The member's history has ended with an earlier recovery, so its position would
+            // mislead.
             _ if situation.is_fenced(member) && !are_all_unread => {
                 Source::Lost("an earlier recovery has discarded its data".to_owned())
             }
@@ -116,22 +120,25 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
 }
 
 fn parse(recovery: &dyn Recovery, report: &str) -> Source {
-    match report
-        .strip_prefix(UNREADABLE)
-        .map_or_else(|| recovery.parse_report(report).ok_or(report), Err)
-    {
-        Ok(position) => Source::Volume(position),
-        Err(why) => Source::Lost(one_line(why)),
+    if let Some(why) = report.strip_prefix(UNREADABLE) {
+        return Source::Lost(one_line(why));
+    }
+    match recovery.parse_report(report) {
+        Some(position) => Source::Volume(position),
+        None => Source::Lost(one_line(report)),
     }
 }
 
-/// The report of a helper pod, while the fence keeps it true.
+/// The report of a helper pod. It is valid only while the fence keeps the data from changing.
 fn recorded<'s>(situation: &Situation<'s>, member: &PodName) -> Option<&'s str> {
     let (claim, volume) = situation
         .snapshot
         .volumes_of(situation.set_of(member.as_str()), member)
         .next()?;
-    claim.position.as_deref().filter(|_| volume.is_fenced())
+    if !volume.is_fenced() {
+        return None;
+    }
+    claim.position.as_deref()
 }
 
 /// Why no helper pod could mount the volumes of a member.
@@ -143,6 +150,7 @@ fn why_unreachable(situation: &Situation<'_>, member: &PodName) -> Option<String
     if volumes.is_empty() {
         return Some("it has no volume".to_owned());
     }
+
     let node = situation
         .node_of(member)
         .cloned()
@@ -150,14 +158,17 @@ fn why_unreachable(situation: &Situation<'_>, member: &PodName) -> Option<String
     if let Some(node) = node.filter(|name| !situation.node(name).is_some_and(Node::is_ready)) {
         return Some(format!("node/{node} is down"));
     }
+
     let can_mount = |node: &Node| {
         node.is_ready()
             && volumes
                 .iter()
                 .all(|(_, volume)| volume.is_accessible_from(node))
     };
-    (!situation.snapshot.nodes.iter().any(can_mount))
-        .then(|| "no ready node can use its volumes".to_owned())
+    if situation.snapshot.nodes.iter().any(can_mount) {
+        return None;
+    }
+    Some("no ready node can use its volumes".to_owned())
 }
 
 /// Without these objects, a member would seem to have no volume.

@@ -26,8 +26,8 @@ pub(super) fn read(
 ) -> Result<[Phase; 1], Objection> {
     let unread: Vec<&PodName> = positions
         .iter()
-        .filter(|one| one.source == Source::Unread)
-        .map(|one| &one.member)
+        .filter(|position| position.source == Source::Unread)
+        .map(|position| &position.member)
         .collect();
     let mut steps = stop(situation, &unread);
     for member in &unread {
@@ -43,6 +43,7 @@ pub(super) fn read(
         );
         steps.extend([run, delete]);
     }
+
     if let Some((first, member)) = steps.first_mut().zip(unread.first()) {
         first.requires.push(Recovering::NobodyServes.check(member));
     }
@@ -59,17 +60,23 @@ pub(super) fn recover(
 ) -> Result<Plan, Objection> {
     let place = data_place(situation, &newest.member)?;
     // A start script may found a cluster on an empty volume, which only a rebuild prevents.
-    let is_kept = |one: &&Position| one.value() != Some(EMPTY) && newest.includes(recovery, one);
+    let is_kept = |position: &&Position| {
+        position.value() != Some(EMPTY) && newest.includes(recovery, position)
+    };
     let kept = || {
         positions
             .iter()
-            .filter(|one| one.member != newest.member)
+            .filter(|position| position.member != newest.member)
             .filter(is_kept)
     };
     let bootstrap_as = |name: &PodName| {
-        let survivor = |one: &Position| survivor(situation, one, [&newest.member, name]);
-        let (first, others) = (survivor(newest), kept().map(survivor).collect::<Vec<_>>());
-        let running: Vec<&Survivor> = others.iter().filter(|one| one.is_running).collect();
+        let survivor = |position: &Position| survivor(situation, position, [&newest.member, name]);
+        let first = survivor(newest);
+        let others = kept().map(survivor).collect::<Vec<_>>();
+        let running: Vec<&Survivor> = others
+            .iter()
+            .filter(|survivor| survivor.is_running)
+            .collect();
         let start = recovery.bootstrap(&first, &running, &place)?;
         Ok::<_, Objection>((first, start, others))
     };
@@ -88,22 +95,27 @@ pub(super) fn recover(
         (first, start, others) = bootstrap_as(&lowest)?;
     }
 
-    let joining = plan_joins(situation, recovery, (&first, others), &place);
-    let starting =
-        || std::iter::once((&first, &start)).chain(joining.iter().map(|(one, start)| (one, start)));
-    let keeps_running = |name: &PodName| {
-        starting().any(|(one, start)| one.owner == *name && !needs_new_pod(one, start))
+    let joining = plan_joins(situation, recovery, &first, others, &place);
+    let starting = || {
+        std::iter::once((&first, &start))
+            .chain(joining.iter().map(|(survivor, start)| (survivor, start)))
     };
-    let members = || positions.iter().map(|one| &one.member);
+    let keeps_running = |name: &PodName| {
+        starting()
+            .any(|(survivor, start)| survivor.owner == *name && !needs_new_pod(survivor, start))
+    };
+    let members = || positions.iter().map(|position| &position.member);
     let stopped: Vec<&PodName> = members().filter(|name| !keeps_running(name)).collect();
     let absent: Vec<&PodName> = members()
-        .filter(|name| starting().all(|(one, _)| one.server.name() != **name))
+        .filter(|name| starting().all(|(survivor, _)| survivor.server.name() != **name))
         .collect();
 
     // A helper pod finds volumes by the PVCs of their owner, which an exchange replaces.
-    let exchanged = joining.iter().filter(|(one, _)| one.is_exchanged());
+    let exchanged = joining
+        .iter()
+        .filter(|(survivor, _)| survivor.is_exchanged());
     let mut begin: Vec<Step> = exchanged
-        .flat_map(|(one, start)| prepare_steps(situation, one, start))
+        .flat_map(|(survivor, start)| prepare_steps(situation, survivor, start))
         .collect();
     begin.extend(prepare_steps(situation, &first, &start));
     begin.extend(start_steps(
@@ -113,6 +125,7 @@ pub(super) fn recover(
         exchange.as_ref(),
         true,
     ));
+
     let name = first.server.name();
     begin.push(wait(
         format!("wait for {name} to accept writes"),
@@ -121,17 +134,16 @@ pub(super) fn recover(
             Check::Member(name.clone(), MemberIs::Ready),
         ],
     ));
-    for old in
-        members().filter(|one| **one != name && no_writes_routed(situation, one) != Verdict::Holds)
+    for old in members()
+        .filter(|member| **member != name && no_writes_routed(situation, member) != Verdict::Holds)
     {
         begin.extend(plan_failover_routing(situation, old, &first.server).steps);
     }
-    begin.extend(
-        exchange
-            .iter()
-            .filter(|_| absent.contains(&&first.owner))
-            .map(|one| one.rebind(&first.owner, true)),
-    );
+    if let Some(exchange) = &exchange
+        && absent.contains(&&first.owner)
+    {
+        begin.push(exchange.rebind(&first.owner, true));
+    }
 
     let mut join = Vec::new();
     for (member, start) in &joining {
@@ -141,6 +153,7 @@ pub(super) fn recover(
         if !member.is_exchanged() {
             join.extend(prepare_steps(situation, member, start));
         }
+
         join.extend(start_steps(
             situation,
             member,
@@ -148,21 +161,26 @@ pub(super) fn recover(
             exchange.as_ref(),
             can_start,
         ));
+
         let rejoined =
             [MemberIs::Rejoined, MemberIs::Ready].map(|is| Check::Member(name.clone(), is));
         let in_sync = Step {
             timeout: Rebuild::TIMEOUT,
             ..wait(format!("wait for {name} to be in sync"), rejoined)
         };
-        join.extend(can_start.then_some(in_sync));
+        if can_start {
+            join.push(in_sync);
+        }
     }
 
     plan.notes.extend(start.note.clone());
-    plan.interim_notes.extend(
-        exchange
-            .iter()
-            .map(|one| format!("{name} gets the volumes of {}: {}", first.owner, one.reason)),
-    );
+    plan.interim_notes.extend(exchange.iter().map(|exchange| {
+        format!(
+            "{name} gets the volumes of {}: {}",
+            first.owner, exchange.reason
+        )
+    }));
+
     let left_out = |pod: &&PodName| AbsentMember {
         pod: (*pod).clone(),
         node: None,
@@ -174,6 +192,7 @@ pub(super) fn recover(
         .filter(|pod| !situation.bound_volumes(pod).is_empty())
         .map(left_out)
         .collect();
+
     Ok(plan.with_phases([
         Phase::of(
             stop(situation, &stopped)
@@ -192,23 +211,28 @@ pub(super) fn recover(
 fn plan_joins(
     situation: &Situation<'_>,
     recovery: &dyn Recovery,
-    (first, mut others): (&Survivor, Vec<Survivor>),
+    first: &Survivor,
+    mut others: Vec<Survivor>,
     place: &DataPlace<'_>,
 ) -> Vec<(Survivor, Start)> {
-    others.sort_by_key(|one| {
+    others.sort_by_key(|survivor| {
         situation
             .database
             .rows
             .iter()
-            .position(|row| row.pod == one.server.name())
+            .position(|row| row.pod == survivor.server.name())
     });
+
     let mut joining: Vec<(Survivor, Start)> = Vec::new();
     for member in others {
         let Some(start) = recovery.join(&member, first, place) else {
             continue;
         };
         let starts = |name: PodName| {
-            first.server.name() == name || joining.iter().any(|(one, _)| one.server.name() == name)
+            first.server.name() == name
+                || joining
+                    .iter()
+                    .any(|(survivor, _)| survivor.server.name() == name)
         };
         // Nobody would send its commands to a member that starts only after a rebuild.
         if start.commands.is_empty()
@@ -224,14 +248,14 @@ fn plan_joins(
 /// The data of a member, after the two members of `exchanged` have got each other's volumes.
 fn survivor(situation: &Situation<'_>, data: &Position, exchanged: [&PodName; 2]) -> Survivor {
     let name = match exchanged {
-        [one, other] | [other, one] if *one == data.member => other,
+        [own, other] | [other, own] if *own == data.member => other,
         _ => &data.member,
     };
     let is_running = data.is_running() && *name == data.member;
-    let uid = situation
-        .pod(name)
-        .filter(|_| is_running)
-        .map_or_else(Uid::default, |pod| pod.meta.uid.clone());
+    let uid = match situation.pod(name) {
+        Some(pod) if is_running => pod.meta.uid.clone(),
+        Some(_) | None => Uid::default(),
+    };
     let container = situation.container_of(name);
     let server = MemberServer {
         pod: ObjectRef {
@@ -253,16 +277,16 @@ fn needs_new_pod(member: &Survivor, start: &Start) -> bool {
 }
 
 /// The members that must be ready before the controller creates the pod of this one.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees>
 fn awaited<'s>(
     situation: &Situation<'s>,
     member: &PodName,
 ) -> impl Iterator<Item = PodName> + use<'s> {
     let set = situation.set_of(member.as_str());
-    let own = set
-        .ordinal_of(member.as_str())
-        .filter(|_| set.pod_management == PodManagement::OrderedReady);
+    let is_ordered = set.pod_management == PodManagement::OrderedReady;
+    let own = set.ordinal_of(member.as_str());
     set.ordinals()
-        .filter(move |ordinal| Some(*ordinal) < own)
+        .filter(move |ordinal| is_ordered && Some(*ordinal) < own)
         .map(|ordinal| set.pod_name(ordinal))
 }
 
@@ -285,8 +309,8 @@ fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
     let deletions = members.iter().filter_map(|member| {
         let mut step = delete_pod(situation, &scheduled_pod(situation, member)?);
         // A server that does not respond has nothing to finish, and often ignores the signal.
-        if let (Effect::DeletePod { grace_seconds, .. }, false) =
-            (&mut step.effect, situation.topology.has_role(member))
+        if let Effect::DeletePod { grace_seconds, .. } = &mut step.effect
+            && !situation.topology.has_role(member)
         {
             *grace_seconds = 1;
         }
@@ -311,16 +335,16 @@ fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&Po
             .and_then(|name| situation.node(name))
             .is_some_and(crate::model::Node::is_ready)
     };
-    let fenced = stopped.iter().map(|one| {
+    let fenced = stopped.iter().map(|member| {
         Check::Member(
-            (*one).clone(),
-            MemberIs::Fenced(situation.bound_volumes(one)),
+            (*member).clone(),
+            MemberIs::Fenced(situation.bound_volumes(member)),
         )
     });
     let gone = stopped
         .iter()
         .filter(is_reachable)
-        .filter_map(|one| scheduled_pod(situation, one));
+        .filter_map(|member| scheduled_pod(situation, member));
     let requires = fenced.chain(gone.map(|pod| Check::Pod(pod, PodIs::Deleted)));
     let effect = Effect::Wait {
         description: "keep the cluster as it is".to_owned(),
@@ -330,6 +354,7 @@ fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&Po
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
     });
+
     Step {
         requires: requires
             .chain([Recovering::NobodyServes.check(first)])
@@ -363,9 +388,15 @@ fn start_steps(
 ) -> Vec<Step> {
     let name = member.server.name();
     let mut steps = Vec::new();
-    let starts = Vec::from_iter(can_start.then(|| Recovering::HasRole.check(&name)));
-    if let Some(exchange) = exchange.filter(|_| member.is_exchanged()) {
-        // Its name is needed, and its node has stopped it or has been declared to be off.
+    let mut starts = Vec::new();
+    if can_start {
+        starts.push(Recovering::HasRole.check(&name));
+    }
+    if let Some(exchange) = exchange
+        && member.is_exchanged()
+    {
+        // The new pod needs the name of the old one. Force-deleting the old pod is safe: its node
+        // has stopped it, or was declared to be off.
         let old_pod = scheduled_pod(situation, &name);
         steps.extend(old_pod.iter().map(|pod| Step {
             effect: Effect::DeletePod {
@@ -389,6 +420,7 @@ fn start_steps(
             ..unfence
         });
     }
+
     let undo = Undo::NotNeeded {
         why: "the new cluster stays".to_owned(),
     };
@@ -402,11 +434,13 @@ fn start_steps(
 }
 
 fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &Rejoin) -> [Step; 2] {
-    let volumes = (
+    let [mut run, delete] = helper::steps(
+        member,
+        &situation.container_of(member),
         HelperVolumes::Fenced(situation.bound_volumes(member)),
         situation.pinned_node_of(member),
+        work,
     );
-    let [mut run, delete] = helper::steps((member, &situation.container_of(member)), volumes, work);
     run.requires
         .extend(scheduled_pod(situation, member).map(|pod| Check::Pod(pod, PodIs::Deleted)));
     [run, delete]
@@ -423,11 +457,13 @@ fn wait(description: String, until: impl IntoIterator<Item = Check>) -> Step {
 }
 
 fn data_place<'s>(situation: &Situation<'s>, member: &PodName) -> Result<DataPlace<'s>, Objection> {
-    let (set, name) = (
-        situation.set_of(member.as_str()),
-        situation.container_of(member),
-    );
-    let container = set.template.containers.iter().find(|one| one.name == name);
+    let set = situation.set_of(member.as_str());
+    let name = situation.container_of(member);
+    let container = set
+        .template
+        .containers
+        .iter()
+        .find(|container| container.name == name);
     let container = container
         .ok_or_else(|| Rule::Settings.permanent(format!("the template has no container {name}")))?;
     let is_claimed = |volume: &String| {

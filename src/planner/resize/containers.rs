@@ -1,5 +1,6 @@
 //! CPU and memory without a restart: the pods first, then their template, while `OnDelete` keeps
 //! the controller from replacing them.
+//! <https://kubernetes.io/docs/tasks/configure-pod-container/resize-container-resources/>
 
 use std::collections::BTreeMap;
 
@@ -44,8 +45,8 @@ pub struct ContainerSizes {
     pub restarts_for: Vec<String>,
 }
 
-/// Adds the limits that the user has left out: one that equals its request follows it, another one
-/// stays.
+/// Adds the limits that the user has left out. A limit that equals its request changes with the
+/// request; any other limit stays.
 fn with_limits(mut to: Resources, old: &Resources) -> Resources {
     for (name, request) in &to.requests {
         let Some(limit) = old.limits.get(name) else {
@@ -66,8 +67,9 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
     let amount = |value: Option<&String>| parse_quantity(value?);
     let mut found = Vec::new();
     for (name, request) in &to.requests {
-        let (old, limit) = (&sizes.template, to.limits.get(name));
-        if !old.requests.contains_key(name) || limit.is_some() && !old.limits.contains_key(name) {
+        let old = &sizes.template;
+        let limit = to.limits.get(name);
+        if !old.requests.contains_key(name) || (limit.is_some() && !old.limits.contains_key(name)) {
             let missing = if old.requests.contains_key(name) {
                 "limit"
             } else {
@@ -81,6 +83,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
                     .hint(USE_ROLLOUT),
             );
         }
+
         if let Some(limit) = limit.filter(|limit| parse_quantity(limit) < parse_quantity(request)) {
             let measured = format!("the {name} limit would be {limit}, less than {request}");
             found.push(
@@ -90,6 +93,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
                     .hint(format!("pass --{name} REQUEST:LIMIT")),
             );
         }
+
         if sizes.restarts_for.contains(name) {
             let measured = format!("the resizePolicy restarts the container for {name}");
             found.push(
@@ -100,6 +104,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
             );
         }
     }
+
     let new = amount(to.limits.get("memory"));
     if let Some((pod, _)) = sizes
         .pods
@@ -121,13 +126,12 @@ pub fn resize_containers(
     situation: &Situation<'_>,
     request: &ContainerResize,
     sizes: &ContainerSizes,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let (set, container, to) = (
-        situation.workload,
-        &request.container,
-        with_limits(request.to.clone(), &sizes.template),
-    );
+    let set = situation.workload;
+    let container = &request.container;
+    let to = with_limits(request.to.clone(), &sizes.template);
     let mut found = check_required_reads(situation);
     found.extend(
         check_not_deleting(situation)
@@ -140,6 +144,7 @@ pub fn resize_containers(
         situation,
         "if it reverts the template, the controller restarts the pods from the highest ordinal",
     ));
+
     let accepted = request
         .overrides
         .accept(found)
@@ -182,6 +187,7 @@ pub fn resize_containers(
         ],
         ..UndoRules::default()
     };
+
     // A pending resize could take effect at any time.
     let pods = Phase {
         on_failure: OnFailure::RollBack,

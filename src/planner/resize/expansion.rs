@@ -50,7 +50,7 @@ pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> 
         .into_iter()
         .filter_map(|claim| check_claim(situation, storage, claim))
         .collect();
-    found.dedup_by(|one, other| one.limit == other.limit);
+    found.dedup_by(|objection, other| objection.limit == other.limit);
     found
 }
 
@@ -60,7 +60,8 @@ pub(super) fn check_claim(
     storage: &StorageChange,
     claim: &Claim,
 ) -> Option<Objection> {
-    let (name, size) = (&claim.meta.name, storage.volume.bytes?);
+    let name = &claim.meta.name;
+    let size = storage.volume.bytes?;
     let copy = |flags: &str| {
         let pvc = if situation.workload.claim_templates.len() > 1 {
             " --pvc {}"
@@ -81,20 +82,16 @@ pub(super) fn check_claim(
             kubectl(&template, &words[..template.matches("{}").count()])
         )
     };
-    let (Some(requested), Some(capacity), None) = (
-        claim.requested_bytes,
-        claim.capacity_bytes,
-        claim.meta.deleting,
-    ) else {
-        let state = if claim.meta.deleting.is_some() {
-            "terminating"
-        } else {
-            &claim.phase
-        };
-        return Some(Rule::Claim.permanent(format!("pvc/{name} is {state}")));
+    if claim.meta.deleting.is_some() {
+        return Some(Rule::Claim.permanent(format!("pvc/{name} is terminating")));
+    }
+
+    let Some((requested, capacity)) = claim.requested_bytes.zip(claim.capacity_bytes) else {
+        return Some(Rule::Claim.permanent(format!("pvc/{name} is {}", claim.phase)));
     };
     match claim.expansion() {
         // Kubernetes accepts a smaller request after such a failure.
+        // <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#recovering-from-failure-when-expanding-volumes>
         Expansion::Infeasible(_) if capacity < size && size < requested => None,
         Expansion::Infeasible(why) | Expansion::Failing(why) => {
             let measured = format!(
@@ -146,28 +143,31 @@ pub(super) fn check_claim(
                 "StorageClass {} does not allow expansion",
                 claim.class.as_deref().unwrap_or("\"\"")
             );
-            (!classes
-                .any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable))
-            .then(|| {
-                let mut usages = situation
-                    .snapshot
-                    .usage
-                    .iter()
-                    .filter(|usage| usage.claim == claim.name());
-                let hint = if usages.any(|usage| usage.is_node_disk(capacity)) {
-                    format!(
-                        "it is a directory that can use the whole disk of its node already; for \
-                         more, {}",
-                        copy(" --storage-class CLASS")
-                    )
-                } else {
-                    copy("")
-                };
+            if classes
+                .any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable)
+            {
+                return None;
+            }
+            let mut usages = situation
+                .snapshot
+                .usage
+                .iter()
+                .filter(|usage| usage.claim == claim.name());
+            let hint = if usages.any(|usage| usage.is_node_disk(capacity)) {
+                format!(
+                    "it is a directory that can use the whole disk of its node already; for more, \
+                     {}",
+                    copy(" --storage-class CLASS")
+                )
+            } else {
+                copy("")
+            };
+            Some(
                 Rule::Class
                     .permanent(measured)
                     .limit("the class must have allowVolumeExpansion")
-                    .hint(hint)
-            })
+                    .hint(hint),
+            )
         }
     }
 }
@@ -186,14 +186,17 @@ pub fn check_quotas(
         remaining(situation, storage)
     };
     claims.retain(|claim| !super::is_changed(storage, claim));
+
     quotas.iter().find_map(|quota| {
         let counted = |class: Option<&String>, size: Option<u64>| {
-            i128::from(
-                size.filter(|_| quota.class.is_none() || quota.class.as_ref() == class)
-                    .unwrap_or(0),
-            )
+            if quota.class.is_none() || quota.class.as_ref() == class {
+                i128::from(size.unwrap_or(0))
+            } else {
+                0
+            }
         };
-        let (mut growth, mut needed) = (0, 0);
+        let mut growth = 0;
+        let mut needed = 0;
         for claim in &claims {
             let old = counted(claim.class.as_ref(), claim.requested_bytes);
             let new = counted(
@@ -211,12 +214,15 @@ pub fn check_quotas(
             quota.name,
             bytes(quota.free_bytes)
         );
-        (needed > quota.free_bytes).then(|| {
+        if needed <= quota.free_bytes {
+            return None;
+        }
+        Some(
             Rule::Fit
                 .permanent(measured)
                 .limit(&rule)
-                .hint("raise the quota, or request less")
-        })
+                .hint("raise the quota, or request less"),
+        )
     })
 }
 
@@ -224,16 +230,19 @@ pub fn check_quotas(
 pub(in crate::planner) fn plan_expansion(
     situation: &Situation<'_>,
     restart: &Restart,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Option<Plan> {
     let storage = restart.rolling.storage.as_ref()?;
-    let (claims, bytes) = (remaining(situation, storage), storage.volume.bytes?);
+    let claims = remaining(situation, storage);
+    let bytes = storage.volume.bytes?;
     let step = |claims: &[&Claim]| {
         let refs: Vec<ObjectRef> = claims
             .iter()
             .map(|claim| ObjectRef::of(&claim.meta))
             .collect();
-        // A file system may not use a few more blocks.
+        // A file system may not grow if its disk grows by only a few blocks, so only growth of more
+        // than 2% is verified.
         let growing = claims
             .iter()
             .filter(|claim| claim.capacity_bytes < Some(bytes - bytes / 50));
@@ -273,6 +282,7 @@ pub(in crate::planner) fn plan_expansion(
         .filter(|claims| !claims.is_empty())
         .map(step);
     let unmounted = claims.iter().filter(|claim| !is_mounted(situation, claim));
+
     Some(Plan {
         notes: unmounted
             .map(|claim| {
@@ -330,6 +340,7 @@ pub(in crate::planner) fn is_expanded(
             .try_into()
             .is_ok_and(|time: std::time::Duration| time >= storage.restart_after.duration())
     };
+
     match claim.expansion() {
         _ if claim.requested_bytes != storage.volume.bytes => Verdict::broken(format!(
             "another user or controller changed the size of pvc/{name}"

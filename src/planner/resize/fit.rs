@@ -31,16 +31,16 @@ pub fn usage_probe(
     relocation: &Relocation,
     relocated: &RelocatedClaim,
 ) -> Option<Probe> {
-    relocated
-        .new
-        .as_ref()
-        .filter(|_| reported_bytes(situation, relocated).is_none())?;
+    if relocated.new.is_none() || reported_bytes(situation, relocated).is_some() {
+        return None;
+    }
+
     let container = situation
         .workload
         .template
         .containers
         .iter()
-        .find(|one| one.name == relocation.container)?;
+        .find(|container| container.name == relocation.container)?;
     let paths = container
         .mounts
         .iter()
@@ -50,7 +50,11 @@ pub fn usage_probe(
         .into_iter()
         .chain(paths.map(|(_, path)| path.clone()))
         .collect();
-    (argv.len() > 2).then(|| Probe {
+    if argv.len() <= 2 {
+        return None;
+    }
+
+    Some(Probe {
         id: "usage",
         container: container.name.clone(),
         argv,
@@ -65,11 +69,14 @@ fn measured_bytes(answer: &Answer) -> Option<u64> {
     let is_complete = stderr
         .lines()
         .all(|line| line.contains("No such file") || line.contains("lost+found"));
+    if !is_complete {
+        return None;
+    }
     let sizes = stdout
         .lines()
         .map(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    let sum = sizes.reduce(|one, other| one?.checked_add(other?))??;
-    sum.checked_mul(1024).filter(|_| is_complete)
+    let sum = sizes.reduce(|sum, size| sum?.checked_add(size?))??;
+    sum.checked_mul(1024)
 }
 
 /// Refuses a new volume that is too small for the data. `answer` is that of [`usage_probe`].
@@ -78,7 +85,8 @@ pub fn check_fit(
     relocated: &RelocatedClaim,
     answer: Option<&Answer>,
 ) -> Option<Objection> {
-    let (name, size) = (&relocated.claim.name, relocated.new.as_ref()?.bytes);
+    let name = &relocated.claim.name;
+    let size = relocated.new.as_ref()?.bytes;
     let percent = if size < relocated.bytes {
         MAX_PERCENT
     } else {
@@ -87,19 +95,27 @@ pub fn check_fit(
     let rule = format!("the data may fill {percent}% of {}", bytes(size));
     let Some(used) = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?))
     else {
+        if percent == 100 {
+            return None;
+        }
         let measured = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
-        return (percent < 100).then(|| Rule::Fit.unknown(measured).limit(rule));
+        return Some(Rule::Fit.unknown(measured).limit(rule));
     };
+
     let needed = (used / percent).saturating_mul(100);
     let unit = if needed > 1 << 30 { 1 << 30 } else { 1 << 20 };
     let hint = format!(
         "pass at least --size {}",
         quantity(needed.div_ceil(unit).saturating_mul(unit))
     );
-    (needed > size).then(|| {
+    if needed <= size {
+        return None;
+    }
+
+    Some(
         Rule::Fit
             .permanent(format!("pvc/{name} has {} of data", bytes(used)))
             .limit(&rule)
-            .hint(hint)
-    })
+            .hint(hint),
+    )
 }

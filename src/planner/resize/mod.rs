@@ -39,7 +39,10 @@ fn claim_of<'a>(
     storage: &StorageChange,
     member: &PodName,
 ) -> Option<&'a Claim> {
-    let set = Some(situation.set_of(member.as_str())).filter(|set| set.name() == storage.set)?;
+    let set = situation.set_of(member.as_str());
+    if set.name() != storage.set {
+        return None;
+    }
     let (_, name) = set
         .claims_of(member)
         .into_iter()
@@ -52,14 +55,18 @@ fn claim_of<'a>(
 }
 
 fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
-    let orphaned = situation.database.orphaned_claims.iter().filter_map(|one| {
-        claim_of(
-            situation,
-            storage,
-            &situation.workload.pod_name(one.ordinal),
-        )
-        .filter(|claim| claim.name() == one.claim.name)
-    });
+    let orphaned = situation
+        .database
+        .orphaned_claims
+        .iter()
+        .filter_map(|orphan| {
+            claim_of(
+                situation,
+                storage,
+                &situation.workload.pod_name(orphan.ordinal),
+            )
+            .filter(|claim| claim.name() == orphan.claim.name)
+        });
     orphaned.collect()
 }
 
@@ -118,24 +125,21 @@ pub(super) fn outline(
         objections.extend(expansion::objections(situation, storage));
     }
     if recreates {
-        objections.extend(
-            recreation_objections(situation)
-                .into_iter()
-                .map(|mut objection| {
-                    let alternative = is_expansion
-                        .then(|| "--only-pvcs expands the volumes without the template".to_owned());
-                    objection.hint = objection
-                        .hint
-                        .into_iter()
-                        .chain(alternative)
-                        .reduce(|one, other| format!("{one}; {other}"));
-                    objection
-                }),
-        );
+        for mut objection in recreation_objections(situation) {
+            if is_expansion {
+                let alternative = "--only-pvcs expands the volumes without the template";
+                objection.hint = Some(match objection.hint {
+                    Some(hint) => format!("{hint}; {alternative}"),
+                    None => alternative.to_owned(),
+                });
+            }
+            objections.push(objection);
+        }
     }
+
     let mut accepted = restart.overrides.accept(objections)?;
     let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
-    let actions = if expands {
+    let mut actions = if expands {
         vec![Action::Expand]
     } else {
         let schedule = pod_actions()?;
@@ -145,7 +149,10 @@ pub(super) fn outline(
     let remounted = members(situation)
         .into_iter()
         .find(|member| needs_remount(situation, storage, member));
-    if let Some(member) = remounted.filter(|_| is_expansion && actions.is_empty()) {
+    if let Some(member) = remounted
+        && is_expansion
+        && actions.is_empty()
+    {
         let measured = format!("the file system of {member} has not grown after its restart");
         return Err(vec![
             Rule::Resize
@@ -153,13 +160,11 @@ pub(super) fn outline(
                 .limit("all volumes must have the new size"),
         ]);
     }
-    Ok(Schedule {
-        actions: actions
-            .into_iter()
-            .chain(recreates.then_some(Action::Recreate))
-            .collect(),
-        accepted,
-    })
+
+    if recreates {
+        actions.push(Action::Recreate);
+    }
+    Ok(Schedule { actions, accepted })
 }
 
 /// Refuses a StatefulSet that an operator would change back. `field` returns the place of the
@@ -206,40 +211,44 @@ fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
 
 /// Refuses while pods differ from their template, or that is not known yet.
 fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
-    let (measured, rule) = (
-        "the controller has not observed the latest change",
-        "the revision must be known",
-    );
-    let unobserved = Rule::NotObserved.transient(measured).limit(rule);
-    check_rollout(situation).or((!situation.workload.is_observed()).then_some(unobserved))
+    if let Some(rollout) = check_rollout(situation) {
+        return Some(rollout);
+    }
+    if situation.workload.is_observed() {
+        return None;
+    }
+    let measured = "the controller has not observed the latest change";
+    let rule = "the revision must be known";
+    Some(Rule::NotObserved.transient(measured).limit(rule))
 }
 
 fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
-    let finalizers = &situation.workload.meta.finalizers;
-    let finalizer = (!finalizers.is_empty()).then(|| {
-        Rule::Owner
-            .permanent(format!(
-                "the StatefulSet has the finalizer {}",
-                list(finalizers)
-            ))
-            .limit("its controller may clean up when the StatefulSet is deleted")
-    });
-    let gitops = check_gitops(
+    let mut objections = Vec::from_iter(check_revision(situation));
+    objections.extend(check_gitops(
         situation,
         "with the old template it may replace the StatefulSet together with its pods",
-    );
-    let deletes = (situation.workload.when_scaled == ClaimPolicy::Delete).then(|| {
+    ));
+    if situation.workload.when_scaled == ClaimPolicy::Delete {
         let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none \
                     set, deletes volumes";
-        Rule::Gitops
-            .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)".to_owned())
-            .limit(risk)
-            .hint("suspend all tools that apply its manifest")
-    });
-    [check_revision(situation), gitops, deletes, finalizer]
-        .into_iter()
-        .flatten()
-        .collect()
+        objections.push(
+            Rule::Gitops
+                .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)")
+                .limit(risk)
+                .hint("suspend all tools that apply its manifest"),
+        );
+    }
+
+    let finalizers = &situation.workload.meta.finalizers;
+    if !finalizers.is_empty() {
+        let measured = format!("the StatefulSet has the finalizer {}", list(finalizers));
+        objections.push(
+            Rule::Owner
+                .permanent(measured)
+                .limit("its controller may clean up when the StatefulSet is deleted"),
+        );
+    }
+    objections
 }
 
 /// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors
@@ -250,8 +259,10 @@ fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
 pub fn plan_recreation(
     situation: &Situation<'_>,
     restart: &Restart,
-    (recreation, competitors): (&Recreation, &[String]),
-    (id, now): (RunId, Timestamp),
+    recreation: &Recreation,
+    competitors: &[String],
+    id: RunId,
+    now: Timestamp,
 ) -> Result<Plan, Objection> {
     if !competitors.is_empty() {
         let measured = format!("the selector of {} matches the pods too", list(competitors));
@@ -260,6 +271,7 @@ pub fn plan_recreation(
             .limit("no other controller may adopt the orphaned pods or their revision");
         return Err(objection.hint("--only-pvcs changes the volumes without the template"));
     }
+
     let effect =
         |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
     let step = |stage, undo| {
@@ -274,8 +286,11 @@ pub fn plan_recreation(
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
     });
-    let retain = (situation.workload.when_deleted == ClaimPolicy::Delete)
-        .then(|| step(RecreateStage::RetainClaims, Undo::Reverse(by.clone())));
+    let mut steps = Vec::new();
+    if situation.workload.when_deleted == ClaimPolicy::Delete {
+        steps.push(step(RecreateStage::RetainClaims, Undo::Reverse(by.clone())));
+    }
+
     let why = "`resize` or `migrate` changes the volumes and the template again".to_owned();
     let replace = step(RecreateStage::Replace, Undo::PointOfNoReturn { by, why });
     let restore = step(
@@ -284,12 +299,14 @@ pub fn plan_recreation(
             why: "the settings were temporary".to_owned(),
         },
     );
+    steps.extend([replace, restore]);
+
     Ok(Plan {
         summary: "for about a second, a pod that fails is not replaced".to_owned(),
         // The first check of the undo refuses if the StatefulSet is deleted.
         phases: vec![Phase {
             on_failure: OnFailure::RollBack,
-            ..Phase::of(retain.into_iter().chain([replace, restore]))
+            ..Phase::of(steps)
         }],
         ..situation.plan(id, now, Goal::Resize(Resized::Template), Vec::new())
     })
@@ -301,7 +318,8 @@ pub fn storage_notes(
     kind: RestartKind,
     storage: &StorageChange,
 ) -> Vec<String> {
-    let (set, volume) = (situation.workload, &storage.volume);
+    let set = situation.workload;
+    let volume = &storage.volume;
     let is_skipped = |claim: &&Claim| {
         !is_changed(storage, claim)
             && (kind == RestartKind::Migration
@@ -320,6 +338,7 @@ pub fn storage_notes(
             format!("if the volumes of {class} are local, they pin the members to nodes")
         }));
     }
+
     let values = |prefix: &String| {
         let size = volume
             .bytes
@@ -363,14 +382,14 @@ pub fn storage_notes(
                 )
             }
             Some(owner) => {
-                let usual = owner
-                    .volumes
-                    .as_ref()
-                    .filter(|_| set.claim_templates.len() == 1)
-                    .map(|prefix| format!(" (usually {})", values(prefix)));
+                let usual = match &owner.volumes {
+                    Some(prefix) if set.claim_templates.len() == 1 => {
+                        format!(" (usually {})", values(prefix))
+                    }
+                    Some(_) | None => String::new(),
+                };
                 format!(
-                    "Helm: set {volume} in the values{}; an upgrade with the old ones fails",
-                    usual.unwrap_or_default()
+                    "Helm: set {volume} in the values{usual}; an upgrade with the old ones fails"
                 )
             }
             None => {

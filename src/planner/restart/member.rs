@@ -21,9 +21,10 @@ const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// The engine's step that takes a member out of service.
 fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
-    row.role
-        .value()
-        .filter(|role| **role != Role::Detached && row.state == PodState::Ready)?;
+    let role = row.role.value()?;
+    if *role == Role::Detached || row.state != PodState::Ready {
+        return None;
+    }
     let server = member_server(situation, &row.pod).ok()?;
     situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
 }
@@ -43,8 +44,10 @@ pub(in crate::planner) fn maintenance(situation: &Situation<'_>, row: &Row) -> M
 pub(super) fn plan(
     situation: &Situation<'_>,
     restart: &Restart,
-    (member, as_primary): (&PodName, bool),
-    (id, now): (RunId, Timestamp),
+    member: &PodName,
+    as_primary: bool,
+    id: RunId,
+    now: Timestamp,
 ) -> Option<Plan> {
     let row = situation
         .database
@@ -57,6 +60,7 @@ pub(super) fn plan(
         is_awaited,
         safe_to: |pod, state| SafeTo::Restart { pod, state },
     };
+
     replace(
         situation,
         row,
@@ -112,7 +116,10 @@ pub(in crate::planner) fn replace(
             reversal.ensures = Vec::from_iter(reversal.applied_when.check().cloned());
         }
     }
-    steps.extend(drain(situation, row).filter(|_| !as_primary));
+
+    if !as_primary {
+        steps.extend(drain(situation, row));
+    }
     let requires = |state| {
         let state = if as_primary {
             PlannedState::Primary
@@ -128,6 +135,7 @@ pub(in crate::planner) fn replace(
     if let Some(first) = steps.first_mut() {
         first.requires.extend(requires(PlannedState::Replica));
     }
+
     let mut delete = delete_pod(situation, row, &pod);
     delete.requires.extend(requires(if steps.is_empty() {
         PlannedState::Replica
@@ -135,6 +143,7 @@ pub(in crate::planner) fn replace(
         PlannedState::Drained
     }));
     steps.push(delete);
+
     let is_back = [
         Check::Pod(pod.clone(), PodIs::Replaced),
         Check::Member(member.clone(), MemberIs::Rejoined),
@@ -158,23 +167,27 @@ pub(in crate::planner) fn replace(
         )
     };
     ensures.extend(rejoined_when);
+
     let as_primary = as_primary && is_awaited;
     // Clients cannot follow if something else has promoted another member meanwhile.
-    ensures.extend(
-        (as_primary
-            && situation.topology.has_manual_roles()
-            && row.role == Known::Value(Role::Primary))
-        .then(|| Check::Roles(RolesHave::Primary(member.clone()))),
-    );
-    // They try again only at intervals.
-    let replicas = situation
-        .database
-        .rows
-        .iter()
-        .filter(|other| as_primary && other.role == Known::Value(Role::Replica));
-    let replicas =
-        replicas.filter(|other| checks::has_rejoined(situation, &other.pod) == Verdict::Holds);
-    ensures.extend(replicas.map(|other| Check::Member(other.pod.clone(), MemberIs::Rejoined)));
+    if as_primary
+        && situation.topology.has_manual_roles()
+        && row.role == Known::Value(Role::Primary)
+    {
+        ensures.push(Check::Roles(RolesHave::Primary(member.clone())));
+    }
+
+    if as_primary {
+        // The replicas reconnect to a restarted primary only at intervals.
+        for other in &situation.database.rows {
+            if other.role == Known::Value(Role::Replica)
+                && checks::has_rejoined(situation, &other.pod) == Verdict::Holds
+            {
+                ensures.push(Check::Member(other.pod.clone(), MemberIs::Rejoined));
+            }
+        }
+    }
+
     let undo = Undo::NotNeeded {
         why: "it changes nothing".to_owned(),
     };
@@ -184,12 +197,10 @@ pub(in crate::planner) fn replace(
         ..Step::idempotent(Effect::Wait { description }, undo, timeout)
     });
     steps.extend(after);
-    steps.extend(
-        situation
-            .manager_cleanup(true)
-            .into_iter()
-            .filter(|_| is_awaited),
-    );
+    if is_awaited {
+        steps.extend(situation.manager_cleanup(true));
+    }
+
     let plan = plan.with_phases([Phase {
         on_failure: OnFailure::Close,
         ..Phase::of(steps)
@@ -201,7 +212,9 @@ pub(in crate::planner) fn replace(
     })
 }
 
-/// A PDB protects only ready pods, but refuses to evict the others too while it is violated.
+/// Evicts a ready pod, and deletes any other: while a PDB is violated, it by default also refuses
+/// the eviction of pods that are not ready.
+/// <https://kubernetes.io/docs/tasks/run-application/configure-pdb/#unhealthy-pod-eviction-policy>
 fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
     let effect = if row.state == PodState::Ready {
         Effect::Evict { pod: pod.clone() }

@@ -117,7 +117,8 @@ impl std::fmt::Display for Action {
 impl Restart {
     /// The request for the switchover from a primary.
     pub fn switchover(&self, from: &PodName) -> Promote {
-        let (overrides, step_timeout) = (self.overrides.clone(), self.rolling.step_timeout);
+        let overrides = self.overrides.clone();
+        let step_timeout = self.rolling.step_timeout;
         let replaces_pod = self.rolling.kind != RestartKind::Migration;
         Promote {
             expected: Some(from.clone()),
@@ -158,6 +159,7 @@ impl Restart {
             .filter(|row| row.wanted && self.is_pending(situation, &row.pod));
         let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) =
             rows.partition(|row| safety::works(situation, row));
+
         // A member that runs may still vote. With OrderedReady there is no choice: a pod is
         // recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
@@ -289,10 +291,16 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
 fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule, Vec<Objection>> {
     let pending = restart.pending(situation);
     let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
-    let mut actions = Vec::from_iter(is_held_first.then_some(Action::Hold));
-    let (mut objections, mut foreseen) = (database_objections(situation, restart), Vec::new());
+    let mut actions = Vec::new();
+    if is_held_first {
+        actions.push(Action::Hold);
+    }
+
+    let mut objections = database_objections(situation, restart);
+    let mut foreseen = Vec::new();
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
+
     // The hold is urgent, and a pod that does not run is the reason for the rollout.
     let is_repair = pending
         .first()
@@ -306,41 +314,45 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     let applies = |objection: &Objection| {
         rollout::unheld(situation, restart).is_empty() || objection.is_lasting()
     };
-    objections.extend(
-        unhealthy
-            .into_iter()
-            .filter(|objection| needs_health && applies(objection)),
-    );
+    if needs_health {
+        objections.extend(unhealthy.into_iter().filter(applies));
+    }
+
     objections.extend(rollout::check_canary(situation, restart));
-    objections.extend(safety::check_new_template(restart).filter(|_| !pending.is_empty()));
+    if !pending.is_empty() {
+        objections.extend(safety::check_new_template(restart));
+    }
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
             Some(Err(mut refused)) => {
                 // The restart of a single member may be the repair, so waiting may not help.
                 let is_lasting = restart.rolling.kind == RestartKind::Member
-                    || refused
-                        .iter()
-                        .any(|one| one.kind != ObjectionKind::Transient || one.can_be_overridden());
+                    || refused.iter().any(|objection| {
+                        objection.kind != ObjectionKind::Transient || objection.can_be_overridden()
+                    });
                 if !is_lasting || !restart.overrides.allows(Rule::Primary) {
                     let can_stay = is_lasting && situation.topology.primaries().count() <= 1;
-                    objections.extend(
-                        refused
-                            .into_iter()
-                            .chain(can_stay.then(|| no_switchover(row))),
-                    );
+                    objections.extend(refused);
+                    if can_stay {
+                        objections.push(no_switchover(row));
+                    }
                     continue;
                 }
                 // The primary restarts in place, so it must keep the role that an earlier
                 // switchover has given it.
-                refused.retain(|one| {
-                    one.rule == Rule::RoleUndeclared && safety::has_moved(situation, row)
+                refused.retain(|objection| {
+                    objection.rule == Rule::RoleUndeclared && safety::has_moved(situation, row)
                 });
-                objections.extend(refused.into_iter().map(|one| one.under(Rule::RoleReset)));
+                objections.extend(
+                    refused
+                        .into_iter()
+                        .map(|objection| objection.under(Rule::RoleReset)),
+                );
                 false
             }
             Some(Ok(to)) => {
-                // The old primary takes the place of its successor, and is then as safe to stop as
-                // that one is now.
+                // The old primary takes the place of its successor, so it will be as safe to stop
+                // as the successor is now.
                 let successor = situation
                     .database
                     .rows
@@ -358,7 +370,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             None => false,
         };
         let is_next =
-            actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
+            actions.is_empty() || (actions == [Action::Hold] && row.state != PodState::Ready);
         let mut found = safety::check_member(situation, row, has_switchover);
         found.extend(safety::check_start_script(
             situation,
@@ -366,33 +378,42 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             row,
             has_switchover,
         ));
-        // Until the earlier members are back, other reasons say nothing about the time of this
-        // restart.
-        let is_certain = |one: &Objection| {
-            one.is_lasting() || !has_switchover && (is_next || is_healthy && !is_repair)
-            // A switchover may replace the pod without an eviction.
-            || one.rule == Rule::Pdb && has_switchover && actions.len() == 1
+
+        // An objection that can end by itself counts only if the earlier actions will not change
+        // the state on which it is based.
+        let is_certain = |objection: &Objection| {
+            if objection.is_lasting() {
+                true
+            } else if has_switchover {
+                // A switchover may replace the pod without an eviction.
+                objection.rule == Rule::Pdb && actions.len() == 1
+            } else {
+                is_next || (is_healthy && !is_repair)
+            }
         };
         objections.extend(found.into_iter().filter(is_certain));
         if !is_healthy && !is_next {
             foreseen.extend(after_repairs());
         }
+
         let as_primary = is_primary(situation, row) && !has_switchover;
         actions.push(Action::Restart {
             pod: row.pod.clone(),
             as_primary,
         });
     }
-    actions.extend(
-        (!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release),
-    );
+
+    if !rollout::release_steps(situation, restart).is_empty() {
+        actions.push(Action::Release);
+    }
     objections.dedup();
-    objections
-        .retain(|one| !actions.is_empty() || !matches!(one.rule, Rule::Owner | Rule::Operator));
+    objections.retain(|objection| {
+        !actions.is_empty() || !matches!(objection.rule, Rule::Owner | Rule::Operator)
+    });
     objections.extend(
         foreseen
             .into_iter()
-            .filter(|one| restart.overrides.allows(one.rule)),
+            .filter(|objection| restart.overrides.allows(objection.rule)),
     );
     Ok(Schedule {
         accepted: restart.overrides.accept(objections)?,
@@ -422,18 +443,21 @@ pub fn plan_action(
     situation: &Situation<'_>,
     restart: &Restart,
     action: &Action,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Option<Plan> {
     let plan = match action {
         Action::Restart { pod, as_primary } => member::plan(
             &situation.of_set(situation.set_of(pod.as_str()))?,
             restart,
-            (pod, *as_primary),
-            (id, now),
+            pod,
+            *as_primary,
+            id,
+            now,
         )?,
-        Action::Hold => rollout::plan(situation, restart, true, (id, now)),
-        Action::Release => rollout::plan(situation, restart, false, (id, now)),
-        Action::Expand => resize::plan_expansion(situation, restart, (id, now))?,
+        Action::Hold => rollout::plan(situation, restart, true, id, now),
+        Action::Release => rollout::plan(situation, restart, false, id, now),
+        Action::Expand => resize::plan_expansion(situation, restart, id, now)?,
         Action::Switchover { .. } | Action::Recreate => return None,
     };
     Some(plan.with_step_timeout(restart.rolling.step_timeout))
@@ -464,6 +488,7 @@ fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Object
     let objection = Rule::Owner
         .permanent(measured)
         .limit("the operator restarts its members");
+
     Some(if restart.rolling.kind.is_rollout() {
         objection.hint(
             "change the template through the operator's resource; the operator then replaces the \
@@ -503,10 +528,10 @@ pub(super) fn replicas_of<'s>(
         .filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         primary.role == Known::Value(Role::Primary)
-            || row.role == Known::Value(Role::Replica)
+            || (row.role == Known::Value(Role::Replica)
                 && situation
                     .shard_primary_of(&row.pod)
-                    .is_some_and(|found| found == primary.pod)
+                    .is_some_and(|found| found == primary.pod))
     })
 }
 
@@ -518,17 +543,21 @@ fn switchover(
     row: &Row,
     is_healthy: bool,
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
-    (situation.engine.can_switch_over()
-        && row.state == PodState::Ready
-        && is_primary(situation, row))
-    .then_some(())?;
-    replicas_of(situation, row).next()?;
+    if !situation.engine.can_switch_over()
+        || row.state != PodState::Ready
+        || !is_primary(situation, row)
+        || replicas_of(situation, row).next().is_none()
+    {
+        return None;
+    }
+
     if why_primary_stays(situation, &row.pod, &restart.overrides).is_some() {
         return None;
     }
     if !is_healthy && restart.rolling.kind != RestartKind::Member {
         return Some(Ok(None));
     }
+
     let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
     let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
         Ok(found) => found,
@@ -537,7 +566,7 @@ fn switchover(
             if refusal
                 .objections
                 .iter()
-                .all(|one| one.rule == Rule::Rollout) =>
+                .all(|objection| objection.rule == Rule::Rollout) =>
         {
             return Some(Ok(None));
         }
@@ -546,8 +575,9 @@ fn switchover(
     found.retain(|candidate| {
         replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod)
     });
-    // Not by lag, which changes constantly. A later rollout by the controller begins with the
-    // highest ordinal.
+
+    // The order ignores the lag, which changes constantly. A low ordinal is preferred, because a
+    // later rollout by the controller begins with the highest.
     found.sort_by_key(|candidate| {
         let is_synchronous = matches!(
             candidate.row.sync,
@@ -559,6 +589,7 @@ fn switchover(
             candidate.row.ordinal,
         )
     });
+
     let best = found.into_iter().next()?;
     Some(if best.is_eligible() {
         Ok(Some(best.row.pod))

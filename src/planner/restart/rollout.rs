@@ -1,5 +1,6 @@
 //! The revisions of a rolling restart, and the `OnDelete` that keeps the controller from replacing
 //! pods in its own order.
+//! <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#update-strategies>
 
 use jiff::Timestamp;
 
@@ -45,19 +46,18 @@ fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator
 /// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the
 /// next change.
 pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
+    if !restart.rolling.kind.is_rollout() {
+        return Vec::new();
+    }
     let has_work = |set: &Workload| {
         let is_outdated =
             |row: &Row| row.revision.is_some() && row.revision.as_ref() != target(restart, set);
-        restart.rolling.kind == RestartKind::Canary && restart.rolling.pods.is_empty()
+        (restart.rolling.kind == RestartKind::Canary && restart.rolling.pods.is_empty())
             || is_reverted(restart, set)
             || rows_of(situation, set).any(is_outdated)
     };
     let needs_hold = |set: &&Workload| set.update != UpdateStrategy::OnDelete && has_work(set);
-    situation
-        .statefulsets()
-        .filter(|_| restart.rolling.kind.is_rollout())
-        .filter(needs_hold)
-        .collect()
+    situation.statefulsets().filter(needs_hold).collect()
 }
 
 pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
@@ -98,10 +98,8 @@ pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
 /// The steps before the first pod is replaced.
 pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
     let revert = |workload: &Workload| {
-        let (set, from) = (
-            WorkloadRef::of(workload),
-            workload.status.update_revision.clone(),
-        );
+        let set = WorkloadRef::of(workload);
+        let from = workload.status.update_revision.clone();
         let to = target(restart, workload)?.clone();
         let done = Check::Set(SetHas::Revision {
             set: set.clone(),
@@ -129,14 +127,16 @@ pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<St
 
 /// The steps after the last pod is replaced.
 pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
+    if restart.rolling.kind != RestartKind::Rollout {
+        return Vec::new();
+    }
     let unheld = unheld(situation, restart);
     let is_held = |set: &&Workload| {
         set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unheld.contains(set)
     };
-    let sets = situation
+    situation
         .statefulsets()
-        .filter(|_| restart.rolling.kind == RestartKind::Rollout);
-    sets.filter(is_held)
+        .filter(is_held)
         .map(|set| hold_step(set, false))
         .collect()
 }
@@ -146,32 +146,32 @@ pub(super) fn plan(
     situation: &Situation<'_>,
     restart: &Restart,
     held: bool,
-    (id, now): (RunId, Timestamp),
+    id: RunId,
+    now: Timestamp,
 ) -> Plan {
     let steps = if held {
         hold_steps(situation, restart)
     } else {
         release_steps(situation, restart)
     };
-    let owner = situation
-        .database
-        .head
-        .owner
-        .as_ref()
-        .filter(|_| held && restart.rolling.revert.is_some());
-    let notes = owner.map(|owner| {
-        format!(
+    let mut notes = Vec::new();
+    if held
+        && restart.rolling.revert.is_some()
+        && let Some(owner) = &situation.database.head.owner
+    {
+        notes.push(format!(
             "{} still has the other template: correct it there, too",
             owner.title
-        )
-    });
+        ));
+    }
+
     let on_failure = if held {
         OnFailure::Stop
     } else {
         OnFailure::Close
     };
     Plan {
-        notes: Vec::from_iter(notes),
+        notes,
         ..situation.plan(id, now, Goal::Rollout { held }, Vec::new())
     }
     .with_phases([plan::Phase {
@@ -238,7 +238,9 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             .owner
             .as_ref()
             .filter(|owner| owner.is_gitops && owner.reverts);
-        if let Some(owner) = owner.filter(|_| unheld.contains(set) || is_reverted(restart, set)) {
+        if let Some(owner) = owner
+            && (unheld.contains(set) || is_reverted(restart, set))
+        {
             let rule = "if it reverts the StatefulSet, the controller replaces pods from the \
                         highest ordinal";
             let source = owner.instead.as_deref().unwrap_or("its source");
@@ -268,7 +270,10 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
 /// would count as a repair, and spread the cause.
 pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     // A switchover stops the old primary on purpose.
-    situation.engine.promoter.is_none().then_some(())?;
+    if situation.engine.promoter.is_some() {
+        return None;
+    }
+
     let pods = || {
         situation
             .database
@@ -287,14 +292,21 @@ pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Opti
     let (failed, canary) = failed.find_map(|pod| {
         // Without a probe, a container that was already crashing is ready for a moment at each
         // start.
-        (pod.restarts() == 0 || pod.containers.iter().any(|one| one.readiness_probe))
-            .then_some(())?;
-        let (created, failed_at) = (pod.meta.created?, pod.condition("Ready")?.since?);
+        let has_probe = pod
+            .containers
+            .iter()
+            .any(|container| container.readiness_probe);
+        if pod.restarts() != 0 && !has_probe {
+            return None;
+        }
+        let created = pod.meta.created?;
+        let failed_at = pod.condition("Ready")?.since?;
         let mut canaries = pods().filter(is_canary);
         Some((
             pod,
-            canaries.find(|one| {
-                one.meta
+            canaries.find(|canary| {
+                canary
+                    .meta
                     .created
                     .is_some_and(|at| created < at && at <= failed_at)
             })?,
@@ -325,7 +337,7 @@ fn check_same_revision(
             &set.status.update_revision
         };
         let is_replaced = restart.is_pending(situation, &row.pod)
-            || set.update != UpdateStrategy::OnDelete && !is_kept;
+            || (set.update != UpdateStrategy::OnDelete && !is_kept);
         is_replaced
             && row
                 .revision
@@ -336,20 +348,24 @@ fn check_same_revision(
         .filter(differs)
         .map(|row| &row.pod)
         .collect();
-    (!restart.rolling.kind.is_rollout() && !outdated.is_empty()).then(|| {
-        let measured = format!(
-            "the template of {} has changed since {} started",
-            set.display(),
-            list(&outdated)
-        );
+    if restart.rolling.kind.is_rollout() || outdated.is_empty() {
+        return None;
+    }
+
+    let measured = format!(
+        "the template of {} has changed since {} started",
+        set.display(),
+        list(&outdated)
+    );
+    Some(
         Rule::Rollout
             .permanent(measured)
             .limit("a restart does not change the revision of a pod")
             .hint(format!(
                 "apply it with `{}`",
                 situation.command("rollout", "")
-            ))
-    })
+            )),
+    )
 }
 
 /// Refuses to replace a pod beside the controller.
@@ -387,13 +403,13 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
         };
         let mut servers = pod.containers.iter().filter(is_server);
         // A webhook may have changed the registry.
-        let is_kept = |one: &ContainerSpec| {
+        let is_kept = |container: &ContainerSpec| {
             revert
                 .images
                 .iter()
-                .any(|image| image.rsplit('/').next() == one.image.rsplit('/').next())
+                .any(|image| image.rsplit('/').next() == container.image.rsplit('/').next())
         };
-        servers.any(|one| !is_kept(one) && has_started(pod, one))
+        servers.any(|container| !is_kept(container) && has_started(pod, container))
     };
     let pods = situation
         .snapshot
@@ -408,7 +424,10 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
         ),
         _ => format!("the new image has already run on {}", list(&upgraded)),
     };
-    (!upgraded.is_empty() || !revert.passed.is_empty()).then(|| Rule::Downgrade.permanent(measured))
+    if upgraded.is_empty() && revert.passed.is_empty() {
+        return None;
+    }
+    Some(Rule::Downgrade.permanent(measured))
 }
 
 /// The ways out if a member does not work with the new revision, and other members still have

@@ -26,7 +26,7 @@ pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
 pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
     let kind = restart.rolling.kind;
     kind == RestartKind::Member
-        || (kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row)
+        || ((kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row))
 }
 
 /// Whether a member is ready, and is not outside of its cluster.
@@ -52,12 +52,12 @@ pub(in crate::planner) fn recheck(
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
     match situation.database.rows.iter().find(is_planned) {
-        // It serves nobody, and only its restart brings it back.
+        // A drained member serves no clients, and only its restart brings it back.
         Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
             found.extend(
                 check_member(situation, row, false)
                     .into_iter()
-                    .filter(|one| concerns_new_pod(one.rule)),
+                    .filter(|objection| concerns_new_pod(objection.rule)),
             );
         }
         Some(row) => {
@@ -65,10 +65,8 @@ pub(in crate::planner) fn recheck(
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
             if is_primary(situation, row) && state != PlannedState::Primary {
-                let (measured, rule) = (
-                    format!("{} has become the primary", row.pod),
-                    "the plan is for a replica",
-                );
+                let measured = format!("{} has become the primary", row.pod);
+                let rule = "the plan is for a replica";
                 found.push(Rule::PrimaryKept.permanent(measured).limit(rule));
             }
             // The engine's first step has changed the settings that its objections are about.
@@ -96,12 +94,10 @@ pub(super) fn check_members(
     let rule = "all members must be ready and in sync first";
     let status = situation.command("status", "");
     // A comparison of two members does not show which one is wrong.
-    let mut causes = situation
-        .database
-        .causes()
-        .filter(|_| situation.topology.has_manual_roles());
-    if let Some(split) =
-        causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster))
+    let mut causes = situation.database.causes();
+    if situation.topology.has_manual_roles()
+        && let Some(split) =
+            causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster))
     {
         let hint = format!("`{status}` shows what to do");
         return vec![
@@ -111,6 +107,7 @@ pub(super) fn check_members(
                 .hint(hint),
         ];
     }
+
     let check = |row: &Row| {
         let Objection {
             kind,
@@ -128,9 +125,10 @@ pub(super) fn check_members(
         } else {
             kind
         };
-        let hint = rollout::stuck_hint(situation, restart, row)
-            .filter(|_| is_broken)
-            .unwrap_or_else(|| format!("wait, or find the cause with `{status}`"));
+        let hint = match rollout::stuck_hint(situation, restart, row) {
+            Some(hint) if is_broken => hint,
+            Some(_) | None => format!("wait, or find the cause with `{status}`"),
+        };
         Some(Rule::MemberDown.objection(kind, why).hint(hint))
     };
     let members = situation
@@ -138,6 +136,7 @@ pub(super) fn check_members(
         .rows
         .iter()
         .filter(|row| row.wanted && Some(&row.pod) != except);
+
     members
         .filter_map(check)
         .chain(
@@ -154,18 +153,19 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
     let pods = set
         .ordinals()
         .filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
-    let (name, seconds) = (&set.meta.name, set.min_ready_seconds);
-    (seconds > 0 && pods.filter(|pod| pod.is_ready()).count() > set.status.available as usize).then(
-        || {
-            let measured = format!(
-                "a pod of statefulset/{name} has been ready for less than {seconds} s \
-                 (minReadySeconds)"
-            );
-            Rule::NotReady
-                .transient(measured)
-                .limit("a new pod may still fail")
-                .hint("wait, then run the command again")
-        },
+    let name = &set.meta.name;
+    let seconds = set.min_ready_seconds;
+    if seconds == 0 || pods.filter(|pod| pod.is_ready()).count() <= set.status.available as usize {
+        return None;
+    }
+    let measured = format!(
+        "a pod of statefulset/{name} has been ready for less than {seconds} s (minReadySeconds)"
+    );
+    Some(
+        Rule::NotReady
+            .transient(measured)
+            .limit("a new pod may still fail")
+            .hint("wait, then run the command again"),
     )
 }
 
@@ -234,25 +234,30 @@ pub(super) fn check_start_script(
     } else {
         is_first && is_beside_primary
     };
-    (has_manual_roles && has_other_role && !set.keeps_role()).then_some(())?;
+    if !has_manual_roles || !has_other_role || set.keeps_role() {
+        return None;
+    }
+
     let is_one_of_several = may_be_primary && situation.statefulsets().count() > 1;
-    let why = start_script(situation, set).or_else(|| {
-        is_one_of_several.then(|| "its template may be that of the replicas".to_owned())
-    })?;
+    let why = match start_script(situation, set) {
+        Some(script) => script,
+        None if is_one_of_several => "its template may be that of the replicas".to_owned(),
+        None => return None,
+    };
     Some(refuse(&why).hint(declare_hint(set)))
 }
 
-/// Also applies if the cluster repairs a member by itself: one that has resynced outside of its PVC
-/// looks healthy.
+/// Refuses a template that changes how the server starts, even if the cluster repairs members by
+/// itself: a member that has resynced outside of its PVC looks healthy.
 pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
     let measured = "the new template may change a command, a volume, a port or the data directory";
     let objection = Rule::RoleReset
         .permanent(measured)
         .limit("each member must keep its data, role and clients");
-    restart
-        .rolling
-        .changes_startup
-        .then(|| objection.hint("check the differences above, then override, first with --canary"))
+    if !restart.rolling.changes_startup {
+        return None;
+    }
+    Some(objection.hint("check the differences above, then override, first with --canary"))
 }
 
 /// The checks of a member that is neither ready nor responds. It may be the primary, or may have
@@ -260,24 +265,25 @@ pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
 fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let mut found = Vec::new();
     let findings = &situation.database.findings;
-    for finding in findings
-        .iter()
-        .filter(|one| matches!(one.code, Code::FormerPrimary | Code::PrimaryRestartsEmpty))
-    {
+    for finding in findings.iter().filter(|finding| {
+        matches!(
+            finding.code,
+            Code::FormerPrimary | Code::PrimaryRestartsEmpty
+        )
+    }) {
         let status = situation.command("status", "");
         let objection = Rule::History
             .permanent(finding.message())
             .limit(&finding.why);
         found.push(objection.hint(format!("`{status}` shows what to do first")));
     }
+
     let has_primary = situation.topology.primaries().next().is_some();
     let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a \
                 clean shutdown";
-    found.extend(
-        check_restart(situation, &row.pod)
-            .filter(|_| !has_primary)
-            .map(|objection| objection.hint(hint)),
-    );
+    if !has_primary && let Some(objection) = check_restart(situation, &row.pod) {
+        found.push(objection.hint(hint));
+    }
     if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
         let measured = format!(
             "{} still confirms commits as a synchronous replica",
@@ -285,6 +291,7 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         );
         found.push(Rule::SyncStandby.transient(measured));
     }
+
     // Without automatic failover, replicas have no votes.
     if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles())
     {

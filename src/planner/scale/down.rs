@@ -65,8 +65,11 @@ pub fn scale_down(
                 objections,
             }
         })?;
-    let (mut phases, mut notes) = (Vec::new(), Vec::new());
-    let (mut needs_scale_up, mut is_stale, mut all_drained) = (false, false, true);
+    let mut phases = Vec::new();
+    let mut notes = Vec::new();
+    let mut needs_scale_up = false;
+    let mut is_stale = false;
+    let mut all_drained = true;
     for (row, to) in situation
         .removed(request.to)
         .zip((request.to..set.replicas).rev())
@@ -94,7 +97,8 @@ pub fn scale_down(
         }));
         phases.extend(removal_phases(situation, request, row, removal, to));
     }
-    notes.extend((needs_scale_up && request.to > 0).then(|| {
+
+    if needs_scale_up && request.to > 0 {
         let command = kubectl(
             "stateful scale-up {} --by 1 -n {}",
             &[&set.meta.name, &set.meta.namespace],
@@ -104,17 +108,16 @@ pub fn scale_down(
             (false, true) => "; the kept PVC needs --delete-pvcs",
             (false, false) => "; the kept PVC needs --allow split-brain or --delete-pvcs",
         };
-        format!("add a member again with `{command}`, not with kubectl scale{flags}")
-    }));
-    notes.extend(
-        situation
-            .engine
-            .addition
-            .note
-            .filter(|_| request.to == 2)
-            .map(str::to_owned),
-    );
+        notes.push(format!(
+            "add a member again with `{command}`, not with kubectl scale{flags}"
+        ));
+    }
+
+    if request.to == 2 {
+        notes.extend(situation.engine.addition.note.map(str::to_owned));
+    }
     notes.extend(gitops::revert_notes(situation, request.to));
+
     let goal = Goal::ScaleDown {
         from: set.replicas,
         to: request.to,
@@ -152,6 +155,7 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
                 .hint("pass --to-zero"),
         );
     }
+
     for row in situation.removed(request.to) {
         let removal = removal(situation, &row.pod, request.to, request.throttle);
         for objection in removal.objections {
@@ -244,6 +248,7 @@ fn removal_phases(
         }
         None => undo_by_scaling_up(to, rejoined_when),
     };
+
     // During an interruption of the run, the member may have come back with new data.
     let still_removed = removed_when
         .iter()
@@ -260,7 +265,10 @@ fn removal_phases(
     scale
         .requires
         .extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
-    scale.requires.extend(request.delete_pvcs.then_some(kept));
+    if request.delete_pvcs {
+        scale.requires.push(kept);
+    }
+
     let claims = if request.delete_pvcs {
         own_claims(situation, row)
     } else {
@@ -269,8 +277,9 @@ fn removal_phases(
     let deletions = claims
         .into_iter()
         .filter_map(|claim| delete_claim_step(situation, claim, safe.clone()));
-    // Such a member could only return as a new one, which may start a second primary or cluster. So
-    // its removal stays prepared.
+
+    // A member without usable PVCs could only return as a new one, which may start a second primary
+    // or cluster. So an undo does not revert the preparation of its removal.
     let barrier = Some(
         "members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned(),
     );
@@ -281,10 +290,8 @@ fn removal_phases(
         },
         ..Phase::default()
     };
-    let (with_member, without_member) = (
-        [Check::Set(SetHas::Replicas(to + 1))],
-        [Check::Set(SetHas::Replicas(to))],
-    );
+    let with_member = [Check::Set(SetHas::Replicas(to + 1))];
+    let without_member = [Check::Set(SetHas::Replicas(to))];
     [
         Phase::of(before).holding(with_member.clone()),
         for_good.with([scale]).holding(with_member),
@@ -314,7 +321,7 @@ fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> 
     let is_own = |claim: &&RowClaim| {
         templates
             .iter()
-            .any(|one| claim.name.0 == format!("{}-{}", one.name, row.pod))
+            .any(|template| claim.name.0 == format!("{}-{}", template.name, row.pod))
     };
     row.claims.iter().filter(is_own).collect()
 }
@@ -341,16 +348,20 @@ fn scale_step(
     undo: Undo,
     to: u32,
 ) -> Step {
-    let (from, grace) = (to + 1, situation.workload.template.grace_seconds);
+    let from = to + 1;
+    let grace = situation.workload.template.grace_seconds;
     let grace = grace
         .and_then(|seconds| u64::try_from(seconds).ok())
         .unwrap_or(DEFAULT_GRACE_SECONDS);
-    let gone = pod.map(|pod| Check::Pod(pod, PodIs::Deleted));
-    let ready = (to > 0).then_some(Check::Set(SetHas::ReadyPods(to)));
-    let ensures = std::iter::once(Check::Set(SetHas::Replicas(to)))
-        .chain(gone)
-        .chain(ready)
-        .chain(removed_when);
+    let mut ensures = vec![Check::Set(SetHas::Replicas(to))];
+    if let Some(pod) = pod {
+        ensures.push(Check::Pod(pod, PodIs::Deleted));
+    }
+    if to > 0 {
+        ensures.push(Check::Set(SetHas::ReadyPods(to)));
+    }
+
+    ensures.extend(removed_when);
     Step {
         when: When::Always,
         requires: vec![
@@ -359,7 +370,7 @@ fn scale_step(
         ],
         effect: Effect::SetReplicas { from, to },
         applied_when: AppliedWhen::Observed(Check::Set(SetHas::Replicas(to))),
-        ensures: ensures.collect(),
+        ensures,
         undo,
         timeout: Timeout::seconds(grace + SLACK_SECONDS),
     }
@@ -375,7 +386,7 @@ pub(in crate::planner) fn delete_claim_step(
         .snapshot
         .claims
         .iter()
-        .find(|one| one.meta.namespace == *namespace && one.meta.name == claim.name.0)?;
+        .find(|found| found.meta.namespace == *namespace && found.meta.name == claim.name.0)?;
     let claim_ref = ObjectRef::of(&found.meta);
     let gone = Check::Claim(claim_ref.clone(), ClaimIs::Deleted);
     Some(Step {

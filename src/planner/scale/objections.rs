@@ -21,6 +21,7 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         situation,
         replicas,
     };
+
     // A standby leader that receives nothing may be the real primary, with the settings of an
     // earlier replication.
     let is_cut_off = |member: &&Member| {
@@ -41,6 +42,7 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             situation.command("status", "")
         )));
     }
+
     objections.extend(members.check_not_diverged());
     objections.extend(members.check_not_awaited());
     objections.extend(members.check_data_is_elsewhere());
@@ -57,7 +59,7 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         }
         [] if situation.topology.is_peer_cluster() => {}
         [] if members.has_roles() && !members.follows_external_primary() => {
-            objections.push(no_primary(situation))
+            objections.push(no_primary(situation));
         }
         [] => {}
         several => objections.push(two_primaries(several)),
@@ -129,6 +131,7 @@ impl Members<'_, '_> {
         if !self.has_roles() && self.situation.engine.is_generic() {
             return Vec::new();
         }
+
         let rule = "a member with an unknown role may have the newest data";
         let unknown = |row: &&Row| row.role.value().is_none();
         let why = |row: &Row| row.role.why().unwrap_or_default().to_owned();
@@ -155,17 +158,21 @@ impl Members<'_, '_> {
     /// Start scripts often wait for the first primary, or clone it, also after another member has
     /// got that role.
     fn check_not_awaited(&self) -> Option<Objection> {
-        let (situation, set) = (self.situation, self.situation.workload);
+        let situation = self.situation;
+        let set = self.situation.workload;
         let first = set.pod_name(set.first_ordinal);
         let is_former_primary = !self.remains(&first)
             && !situation.is_primary(&first)
             && situation.topology.has_manual_roles();
+        if !is_former_primary {
+            return None;
+        }
+
         let mut others = situation.statefulsets().filter(|other| {
             other.meta.uid != set.meta.uid && other.replicas > 0 && is_for_primary(set, other)
         });
-        let (other, script) = others
-            .find_map(|other| Some((other, start_script(situation, other)?)))
-            .filter(|_| is_former_primary)?;
+        let (other, script) =
+            others.find_map(|other| Some((other, start_script(situation, other)?)))?;
         let measured = format!(
             "the pods of {} may wait for {first} when they start: {script}",
             other.display()
@@ -177,10 +184,10 @@ impl Members<'_, '_> {
 
     fn check_not_diverged(&self) -> Vec<Objection> {
         let diverged = find_diverged(&self.situation.topology).into_iter();
-        let removed = diverged.filter(|(one, _)| {
+        let removed = diverged.filter(|(member, _)| {
             self.situation
                 .removed(self.replicas)
-                .any(|row| row.pod == one.pod)
+                .any(|row| row.pod == member.pod)
         });
         let objection = |(member, how): (&Member, _)| {
             Rule::Diverged
@@ -254,6 +261,7 @@ impl Members<'_, '_> {
                 .hint()
                 .map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
+
         if let Some(why) = crate::planner::promote::why_primary_stays(
             self.situation,
             primary,
@@ -261,6 +269,7 @@ impl Members<'_, '_> {
         ) {
             return format!("keep {primary}, because a switchover is not possible: {why}");
         }
+
         let set = self.situation.workload;
         format!(
             "{hint}, with `{}`",
@@ -283,8 +292,12 @@ impl Members<'_, '_> {
     /// If the primary remains, it must keep an up-to-date replica, and those that its commits wait
     /// for. The engine judges other parts, because it may move their copies.
     fn check_replicas(&self, part: &Part) -> Option<Objection> {
+        if self.is_last() {
+            return None;
+        }
+
         let remaining = part.without(|pod| !self.remains(pod));
-        let shortage = remaining.shortage(|_| false).filter(|_| !self.is_last())?;
+        let shortage = remaining.shortage(|_| false)?;
         let (kind, cause) = match shortage.cause {
             _ if remaining.copies.len() < shortage.needed => (ObjectionKind::Permanent, None),
             Known::Value(lag) => (ObjectionKind::Transient, lag),
@@ -294,6 +307,7 @@ impl Members<'_, '_> {
             .situation
             .removed(self.replicas)
             .any(|row| part.is_on(&row.pod));
+
         match part.needs {
             Needs::Replica if removes_replica && kind == ObjectionKind::Permanent => {
                 Some(Rule::LastReplica.objection(kind, "only the primary would remain"))
@@ -379,13 +393,17 @@ pub(in crate::planner) fn check_free_space(
             }
             (Known::Value(_), None) => return None,
         };
-        (free < to_move).then(|| {
-            let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
+        if free >= to_move {
+            return None;
+        }
+        let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
+        Some(
             Rule::FreeSpace
                 .permanent(measured)
-                .limit(rule(&bytes(to_move)))
-        })
+                .limit(rule(&bytes(to_move))),
+        )
     };
+
     // The controllers or masters of another StatefulSet get no data.
     let gets_data = |row: &&Row| {
         row.share.is_some() || situation.workload.ordinal_of(row.pod.as_str()).is_some()
@@ -446,34 +464,28 @@ pub(in crate::planner) fn check_data_kept(
             Code::DataWithoutClaim | Code::PersistenceOff | Code::PersistenceFails
         ) && finding.severity != Severity::Note
     };
-    let ephemeral = situation
-        .database
-        .findings
-        .iter()
-        .find(is_ephemeral)
-        .filter(|_| stops_all)
-        .map(|finding| {
-            let rule = "when all members stop, only the data on PVCs remains";
-            Rule::Ephemeral.permanent(finding.message()).limit(rule)
-        });
-    check_retention_policy(situation)
-        .into_iter()
-        .chain(terminating)
-        .chain(ephemeral)
-        .collect()
+    let mut objections = Vec::from_iter(check_retention_policy(situation));
+    objections.extend(terminating);
+    if stops_all && let Some(finding) = situation.database.findings.iter().find(is_ephemeral) {
+        let rule = "when all members stop, only the data on PVCs remains";
+        objections.push(Rule::Ephemeral.permanent(finding.message()).limit(rule));
+    }
+    objections
 }
 
 /// Refuses if the StatefulSet controller would delete the PVCs.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#persistentvolumeclaim-retention>
 pub(in crate::planner) fn check_retention_policy(situation: &Situation<'_>) -> Option<Objection> {
     let set = situation.workload;
     let deletes = set.when_scaled == ClaimPolicy::Delete && !set.claim_templates.is_empty();
-    deletes.then(|| {
-        Rule::ClaimsDeleted.permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
+    if !deletes {
+        return None;
+    }
+    Some(Rule::ClaimsDeleted.permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
         .hint(format!(
             "keep them: `{}`, or delete them with --delete-pvcs",
 kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#, &[&set.meta.name, &set.meta.namespace])
-        ))
-    })
+        )))
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
@@ -515,11 +527,11 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         };
         Some(Rule::NotReady.transient(format!("{} is not ready: {why}", row.pod)))
     });
-    let others = situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| !situation.remaining(replicas).any(|one| one == *row));
+    let others = situation.database.rows.iter().filter(|row| {
+        !situation
+            .remaining(replicas)
+            .any(|remaining| remaining == *row)
+    });
     let being_removed = others.filter_map(|row| {
         let measured = if row.state == PodState::Terminating {
             format!("{} is terminating", row.pod)
@@ -558,6 +570,7 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             .limit("every PDB must still be satisfied");
         return vec![unknown];
     }
+
     let covers_pods = |pdb: &&Pdb| {
         pdb.meta.namespace == situation.workload.meta.namespace
             && pdb.has_selector
@@ -579,20 +592,24 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             } else {
                 format!(", and the PDB covers {}", count(other_pods, "other pod"))
             };
-            (required > remaining).then(|| {
+            if required <= remaining {
+                return None;
+            }
+            Some(
                 Rule::PdbKept
                     .permanent(format!("replicas would be {replicas}{others}"))
                     .limit(format!(
                         "pdb/{} requires at least {required} healthy (minAvailable)",
                         pdb.meta.name
                     ))
-                    .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))
-            })
+                    .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name)),
+            )
         });
     violated.collect()
 }
 
 /// `minAvailable` as a number of pods. Percentages are rounded up, as the controller does.
+/// <https://kubernetes.io/docs/tasks/run-application/configure-pdb/#rounding-logic-when-specifying-percentages>
 fn min_available_pods(min_available: &str, replicas: u32) -> Option<u32> {
     match min_available.strip_suffix('%') {
         None => min_available.parse().ok(),

@@ -64,19 +64,21 @@ pub fn scale_up(
     let servers: Vec<_> = rows
         .filter_map(|row| promote::member_server(situation, &row.pod).ok())
         .collect();
+
     // The judgement of an engine is based on healthy members.
-    for from in if request.overrides.remaining(objections.clone()).is_empty() {
+    let additions = if request.overrides.remaining(objections.clone()).is_empty() {
         set.replicas..request.to
     } else {
         0..0
-    } {
+    };
+    for from in additions {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
         let orphaned: Vec<_> = situation
             .database
             .orphaned_claims
             .iter()
-            .filter(|one| one.ordinal == ordinal)
+            .filter(|orphan| orphan.ordinal == ordinal)
             .collect();
         let member = AdditionRequest {
             workload: set,
@@ -101,24 +103,29 @@ pub fn scale_up(
         ));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(found);
-        plan.interim_notes.extend(orphaned.iter().map(|one| {
-            let reused = || format!("{pod} starts on pvc/{} with its old data", one.claim.name);
+        plan.interim_notes.extend(orphaned.iter().map(|orphan| {
+            let reused = || {
+                format!(
+                    "{pod} starts on pvc/{} with its old data",
+                    orphan.claim.name
+                )
+            };
             if member.reuses_volume {
                 reused()
             } else {
-                claim_deletion_note(&one.claim, one.node.as_ref())
+                claim_deletion_note(&orphan.claim, orphan.node.as_ref())
             }
         }));
-        plan.notes.extend(
-            addition
-                .manual_command
-                .filter(|_| addition.after.is_empty())
-                .map(|command| {
-                    format!("if {pod} does not join by itself, add it with `{command}`")
-                }),
-        );
+        if addition.after.is_empty()
+            && let Some(command) = addition.manual_command
+        {
+            plan.notes.push(format!(
+                "if {pod} does not join by itself, add it with `{command}`"
+            ));
+        }
         add_phases(&mut plan, situation, &member, &orphaned, addition);
     }
+
     plan.accepted = request.overrides.accept(objections).map_err(|objections| {
         let operation = format!(
             "{}, {} -> {} replicas",
@@ -175,16 +182,14 @@ fn fill(
     };
     let container = situation.server_container().unwrap_or_default();
     let steps = clone.iter().flat_map(|clone| {
-        helper::steps(
-            (&member.name, &container),
-            (HelperVolumes::First, None),
-            clone,
-        )
+        helper::steps(&member.name, &container, HelperVolumes::First, None, clone)
     });
     let ready = Check::Set(SetHas::ReadyPods(
         situation.workload.replicas + member.added_before + 1,
     ));
-    addition.objections.retain(|one| one.rule != Rule::SelfJoin);
+    addition
+        .objections
+        .retain(|objection| objection.rule != Rule::SelfJoin);
     notes.extend(note);
     addition.before.extend(before.into_iter().chain(steps));
     addition.after.extend(helper::once(
@@ -205,11 +210,10 @@ fn add_phases(
     orphaned: &[&OrphanedClaim],
     addition: Addition,
 ) {
-    let (set, pod) = (situation.workload, &member.name);
-    let (from, to) = (
-        set.replicas + member.added_before,
-        set.replicas + member.added_before + 1,
-    );
+    let set = situation.workload;
+    let pod = &member.name;
+    let from = set.replicas + member.added_before;
+    let to = set.replicas + member.added_before + 1;
     let revision = &set.status.update_revision;
     let safe = |deletes_pvcs| {
         vec![
@@ -221,14 +225,19 @@ fn add_phases(
             }),
         ]
     };
-    let (mut requires, mut steps) = (safe(false), Vec::new());
+    let mut requires = safe(false);
+    let mut steps = Vec::new();
     if member.reuses_volume {
         let claims = situation
             .snapshot
             .claims
             .iter()
             .filter(|claim| claim.meta.namespace == set.meta.namespace);
-        let own = claims.filter(|claim| orphaned.iter().any(|one| one.claim.name == claim.name()));
+        let own = claims.filter(|claim| {
+            orphaned
+                .iter()
+                .any(|orphan| orphan.claim.name == claim.name())
+        });
         let claims: Vec<_> = own.map(|claim| ObjectRef::of(&claim.meta)).collect();
         plan.claims.extend(claims.clone());
         requires.push(Check::ClaimsKept(claims));
@@ -241,13 +250,15 @@ fn add_phases(
         steps.extend(
             orphaned
                 .iter()
-                .filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())),
+                .filter_map(|orphan| delete_claim_step(situation, &orphan.claim, requires.clone())),
         );
     }
+
     steps.extend(addition.before.into_iter().map(|step| Step {
         requires: requires.clone(),
         ..step
     }));
+
     let undo = Undo::Impossible {
         why: format!("{pod} may have data or a vote; `scale-down` removes it"),
     };
@@ -268,6 +279,7 @@ fn add_phases(
     });
     plan.phases
         .push(Phase::of(steps).holding([Check::Set(SetHas::Replicas(from))]));
+
     let after = addition.after.into_iter().map(|step| Step {
         timeout: JOIN_TIMEOUT,
         ..step
@@ -295,7 +307,8 @@ fn add_phases(
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a
 /// scale-down.
 fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
-    let (set, head) = (situation.workload, &situation.database.head);
+    let set = situation.workload;
+    let head = &situation.database.head;
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
         let objection = Rule::NotReady
@@ -308,6 +321,7 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
             "start all former members together with `kubectl scale`"
         })];
     }
+
     let has_rollout = matches!(
         head.rollout,
         Rollout::InProgress { .. } | Rollout::Stuck { .. }
@@ -315,27 +329,31 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
         .partition
         .is_some_and(|partition| partition > set.replicas);
     let mut found = scale_down_objections(situation, set.replicas);
+
     // Another member can only help a PDB and synchronous replication. A paused rollout gives new
     // pods the new revision.
-    found.retain(|one| {
-        !matches!(one.rule, Rule::PdbKept | Rule::MinReplicas)
-            && (one.rule != Rule::Rollout || has_rollout)
+    found.retain(|objection| {
+        !matches!(objection.rule, Rule::PdbKept | Rule::MinReplicas)
+            && (objection.rule != Rule::Rollout || has_rollout)
     });
+
     let split = situation
         .topology
         .findings
         .iter()
-        .find(|one| one.code == Code::SeparateCluster);
+        .find(|finding| finding.code == Code::SeparateCluster);
     found.extend(split.map(|finding| {
         Rule::Clusters
             .transient(finding.message())
             .limit("all members must be in one cluster")
     }));
+
     let detached = situation
         .database
         .rows
         .iter()
         .filter(|row| row.role == Known::Value(Role::Detached));
+
     // An arbiter only votes.
     let detached =
         detached.filter(|row| checks::has_rejoined(situation, &row.pod) != Verdict::Holds);
@@ -364,15 +382,13 @@ fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Obj
             .statefulsets()
             .any(|other| other.meta.uid != set.meta.uid && is_for_primary(other, set));
     let makes_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
-    let risk = (makes_primary && situation.topology.has_manual_roles())
-        .then_some("may start a second primary")
-        .or_else(|| {
-            situation
-                .engine
-                .addition
-                .risk
-                .filter(|_| !is_for_replicas && !is_filled)
-        })?;
+    let risk = if makes_primary && situation.topology.has_manual_roles() {
+        "may start a second primary"
+    } else if is_for_replicas || is_filled {
+        return None;
+    } else {
+        situation.engine.addition.risk?
+    };
     let measured = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
@@ -395,7 +411,7 @@ fn check_orphaned(
     let pod = &member.name;
     if let Some(busy) = orphaned
         .iter()
-        .find(|one| one.used_by.is_some() || one.claim.phase == "Terminating")
+        .find(|orphan| orphan.used_by.is_some() || orphan.claim.phase == "Terminating")
     {
         let state = busy
             .used_by
@@ -410,25 +426,24 @@ fn check_orphaned(
                 .limit("an orphaned PVC must be unused"),
         );
     }
+
     if !member.reuses_volume {
+        if !orphaned.is_empty()
+            && let Some(objection) = check_deletion(situation, pod)
+        {
+            return Some(objection);
+        }
         let older = orphaned
             .iter()
-            .find(|one| situation.predates_members(&one.claim.name))
-            .map(|one| {
-                let rule = format!(
-                    "the PVCs of {pod} are deleted only if the other members have all data"
-                );
-                Rule::Diverged
-                    .unknown(super::objections::older_claim(&one.claim.name))
-                    .limit(rule)
-            });
-        return check_deletion(situation, pod)
-            .filter(|_| !orphaned.is_empty())
-            .or(older);
+            .find(|orphan| situation.predates_members(&orphan.claim.name))?;
+        let measured = super::objections::older_claim(&older.claim.name);
+        let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
+        return Some(Rule::Diverged.unknown(measured).limit(rule));
     }
+
     let names: Vec<String> = orphaned
         .iter()
-        .map(|one| format!("pvc/{}", one.claim.name))
+        .map(|orphan| format!("pvc/{}", orphan.claim.name))
         .collect();
     let refuse = |kind, why: &str| {
         let measured = format!(
@@ -445,9 +460,10 @@ fn check_orphaned(
             "it is a fenced former primary, which cannot start",
         ));
     }
+
     let bound = orphaned
         .iter()
-        .filter(|one| one.claim.phase == "Bound")
+        .filter(|orphan| orphan.claim.phase == "Bound")
         .count();
     let why = match old_volume {
         OldVolume::Stale(why) => return Some(refuse(ObjectionKind::Permanent, why)),
@@ -470,7 +486,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
         .database
         .findings
         .iter()
-        .find(|one| one.severity == Severity::Critical);
+        .find(|finding| finding.severity == Severity::Critical);
     let why = match (critical, &situation.topology.members_without_pod) {
         (Some(finding), _) => finding.message(),
         _ if situation.topology.primaries().count() == 1
@@ -497,17 +513,21 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
 pub(in crate::planner) fn recheck(
     situation: &Situation<'_>,
     plan: &Plan,
-    (pod, revision, deletes_pvcs): (&PodName, &str, bool),
+    pod: &PodName,
+    revision: &str,
+    deletes_pvcs: bool,
 ) -> Vec<Objection> {
     let mut found = plan.overrides().remaining(check_cluster(situation));
-    found.extend(check_deletion(situation, pod).filter(|_| deletes_pvcs));
-    found.extend(
-        (situation.workload.status.update_revision != revision).then(|| {
-            let rule = "a new pod must have the template for which the plan was made";
+    if deletes_pvcs {
+        found.extend(check_deletion(situation, pod));
+    }
+    if situation.workload.status.update_revision != revision {
+        let rule = "a new pod must have the template for which the plan was made";
+        found.push(
             Rule::Rollout
                 .permanent("the pod template has changed")
-                .limit(rule)
-        }),
-    );
+                .limit(rule),
+        );
+    }
     found
 }

@@ -82,7 +82,7 @@ fn refusal_reasons(change: impl FnOnce(&mut TestCluster)) -> Vec<&'static str> {
         Err(refusal) => refusal
             .objections
             .iter()
-            .map(|one| one.rule.code())
+            .map(|objection| objection.rule.code())
             .collect(),
     }
 }
@@ -160,7 +160,7 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
     let codes: Vec<_> = refusal
         .objections
         .iter()
-        .map(|one| (one.rule.code(), one.rule.allow()))
+        .map(|objection| (objection.rule.code(), objection.rule.allow()))
         .collect();
     assert_eq!(codes, [("movedUnready", Some(Allow::Crash))]);
     let allowed = Migrate {
@@ -314,7 +314,7 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
         refusal
             .objections
             .iter()
-            .map(|one| format!("{}: {}", one.rule.code(), one.measured))
+            .map(|objection| format!("{}: {}", objection.rule.code(), objection.measured))
             .collect::<Vec<_>>()
             .join("; ")
     };

@@ -74,7 +74,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
     let typed: Vec<&str> = plan
         .confirmations
         .iter()
-        .map(|one| one.word.as_str())
+        .map(|confirmation| confirmation.word.as_str())
         .collect();
     assert_eq!(typed, ["node-3"]);
     assert_eq!(plan.downtime(), None, "db-2 was down before");
@@ -270,7 +270,7 @@ fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     let source = refused
         .objections
         .iter()
-        .find(|one| one.rule.code() == "node")
+        .find(|objection| objection.rule.code() == "node")
         .expect("the node");
     assert_eq!(
         source.measured,
@@ -481,9 +481,8 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     let plan = cleanup_after(60, |_| ())
         .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
-    assert!(
-        matches!(&plan.step(0).unwrap().effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
-    );
+    assert!(matches!(&plan.step(0).unwrap().effect,
+            Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3"));
     assert!(matches!(
         plan.step(0).unwrap().requires[0],
         Check::Node(_, NodeIs::Stable)

@@ -77,7 +77,8 @@ fn mixed(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
         });
         for ordinal in 0..3 {
             let node = format!("node-{}", ordinal + 1);
-            let (data, log) = (format!("data-db-{ordinal}"), format!("log-db-{ordinal}"));
+            let data = format!("data-db-{ordinal}");
+            let log = format!("log-db-{ordinal}");
             cluster
                 .snapshot
                 .volumes
@@ -107,7 +108,7 @@ pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
     refusal
         .objections
         .iter()
-        .map(|one| format!("{}: {}", one.rule.code(), one.measured))
+        .map(|objection| format!("{}: {}", objection.rule.code(), objection.measured))
         .collect()
 }
 
@@ -168,7 +169,7 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
     let permitted: Vec<String> = plan
         .steps()
         .flat_map(|step| step.effect.permissions())
-        .map(|one| one.to_string())
+        .map(|permission| permission.to_string())
         .collect();
     assert_eq!(
         permitted,

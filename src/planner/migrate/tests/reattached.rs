@@ -51,7 +51,7 @@ fn detach_volume(cluster: &mut TestCluster) {
     cluster
         .snapshot
         .attachments
-        .retain(|one| one.node.as_str() != "node-3");
+        .retain(|attachment| attachment.node.as_str() != "node-3");
 }
 
 /// Makes the member run on node-1 with its volume.

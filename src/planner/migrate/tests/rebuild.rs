@@ -116,7 +116,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         let objection = refused
             .objections
             .iter()
-            .find(|one| one.measured.contains(description))
+            .find(|objection| objection.measured.contains(description))
             .expect(name);
         assert_eq!(
             objection.rule.allow().is_none(),
@@ -192,7 +192,8 @@ fn the_architecture_does_not_matter_if_nothing_is_copied() {
 #[test]
 fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     let mut cluster = cluster(|_| ());
-    let (plan, now) = (plan_migration(&cluster), cluster.snapshot.taken_at);
+    let plan = plan_migration(&cluster);
+    let now = cluster.snapshot.taken_at;
     let done = |step| JournalEntry {
         at: now,
         author: String::new(),
@@ -379,7 +380,8 @@ fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
 #[test]
 fn the_old_volume_of_a_member_that_was_down_may_be_a_primary() {
     let needs_override = |cluster: TestCluster| {
-        let (plan, at) = (plan_migration(&cluster), cluster.snapshot.taken_at);
+        let plan = plan_migration(&cluster);
+        let at = cluster.snapshot.taken_at;
         let done = |step| JournalEntry {
             at,
             author: String::new(),
