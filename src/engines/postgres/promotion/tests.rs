@@ -478,7 +478,10 @@ fn without_primary() -> Scene {
         .with(2, "/replay_lsn", json!("0/5000000"))
 }
 
-const LOSS_OUTPUT: &str = r#"{"from":"0/5000100","end":"0/5000238","commits":3,"said":"invalid record length at 0/5000238"}"#;
+const LOSS_OUTPUT: &str = concat!(
+    r#"{"from":"0/5000100","end":"0/5000238","commits":3,"#,
+    r#""said":"invalid record length at 0/5000238"}"#
+);
 
 #[test]
 fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
@@ -490,7 +493,10 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
             "3 committed transactions (312B of WAL) that exist only on db-0",
         ),
         (
-            r#"{"from":"0/5000100","end":"0/5000100","commits":0,"said":"could not find a valid record after 0/5000100"}"#,
+            concat!(
+                r#"{"from":"0/5000100","end":"0/5000100","commits":0,"#,
+                r#""said":"could not find a valid record after 0/5000100"}"#
+            ),
             Known::Value(0),
             Known::Value(0),
             "without data loss: db-1 has all of its WAL",

@@ -210,13 +210,13 @@ fn each_reason_to_refuse_has_its_code() {
                 .claim(2)
                 .meta
                 .finalizers
-                .push("example.com/backup".to_owned())
+                .push("example.com/backup".to_owned());
         }),
         ("unsupported", |cluster| {
-            cluster.claim(2).volume_mode = "Block".to_owned()
+            cluster.claim(2).volume_mode = "Block".to_owned();
         }),
         ("unsupported", |cluster| {
-            cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]
+            cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()];
         }),
         ("resize", |cluster| {
             let resizing =
@@ -224,15 +224,15 @@ fn each_reason_to_refuse_has_its_code() {
             cluster.claim(2).conditions = vec![resizing];
         }),
         ("unsupported", |cluster| {
-            cluster.set().claim_templates[0].has_source = true
+            cluster.set().claim_templates[0].has_source = true;
         }),
         ("class", |cluster| {
-            cluster.snapshot.classes[0].waits_for_consumer = false
+            cluster.snapshot.classes[0].waits_for_consumer = false;
         }),
         ("class", |cluster| cluster.snapshot.classes.clear()),
         ("claim", |cluster| cluster.volume(2).claim = None),
         ("volume", |cluster| {
-            cluster.volume(2).phase = "Failed".to_owned()
+            cluster.volume(2).phase = "Failed".to_owned();
         }),
         ("volume", |cluster| {
             let mut stale = mk_volume("pv-stale", "data-db-2", "node-1");
@@ -260,10 +260,10 @@ fn each_reason_to_refuse_has_its_code() {
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
         ("pdb", |cluster| {
-            cluster.snapshot.pdbs.push(mk_pdb("second", 1))
+            cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
         ("pdb", |cluster| {
-            cluster.snapshot.pdbs[0].disruptions_allowed = 0
+            cluster.snapshot.pdbs[0].disruptions_allowed = 0;
         }),
         ("lastReplica", |cluster| cluster.not_ready(1)),
         ("node", |cluster| cluster.node_down(2)),
@@ -280,7 +280,7 @@ fn each_reason_to_refuse_has_its_code() {
                 .insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
         }),
         ("notRead", |cluster| {
-            cluster.gap(Resource::Volumes, "forbidden")
+            cluster.gap(Resource::Volumes, "forbidden");
         }),
         ("operator", |cluster| {
             cluster.set().meta.owners = vec![OwnerReference {

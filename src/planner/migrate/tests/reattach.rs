@@ -216,7 +216,8 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
         |cluster| cluster.claim(2).volume_mode = "Block".to_owned(),
         |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()],
         |cluster| {
-            cluster.claim(2).conditions = vec![condition("FileSystemResizePending", "True", "", "")]
+            cluster.claim(2).conditions =
+                vec![condition("FileSystemResizePending", "True", "", "")];
         },
         |cluster| cluster.set().claim_templates[0].has_source = true,
         |cluster| cluster.snapshot.classes.clear(),
@@ -225,7 +226,7 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
                 .node(2)
                 .meta
                 .labels
-                .retain(|label, _| label != "kubernetes.io/arch")
+                .retain(|label, _| label != "kubernetes.io/arch");
         },
     ];
     for (at, change) in cases.into_iter().enumerate() {
@@ -241,16 +242,16 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
 fn each_reason_to_refuse_is_named() {
     let cases: [(&str, Change); 14] = [
         ("claim: pvc/data-db-2 is Pending", |cluster| {
-            cluster.claim(2).phase = "Pending".to_owned()
+            cluster.claim(2).phase = "Pending".to_owned();
         }),
         ("claim: pvc/data-db-2 is terminating", |cluster| {
             cluster.claim(2).meta.deleting = ago(1);
         }),
         ("volume: pv/pv-2 is Failed", |cluster| {
-            cluster.volume(2).phase = "Failed".to_owned()
+            cluster.volume(2).phase = "Failed".to_owned();
         }),
         ("volume: pv/pv-2 is a hostPath directory", |cluster| {
-            cluster.volume(2).source = "hostPath".to_owned()
+            cluster.volume(2).source = "hostPath".to_owned();
         }),
         (
             "ephemeral: volume cache is a hostPath directory",
@@ -275,13 +276,13 @@ fn each_reason_to_refuse_is_named() {
             },
         ),
         ("movedUnready: db-2 is not ready", |cluster| {
-            cluster.not_ready(2)
+            cluster.not_ready(2);
         }),
         ("pdb: 2 PDBs cover the pods: db, second", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
         ("pdb: db-2", |cluster| {
-            cluster.snapshot.pdbs[0].disruptions_allowed = 0
+            cluster.snapshot.pdbs[0].disruptions_allowed = 0;
         }),
         ("claim: pvc/data-db-2 is also used by report-0", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
@@ -295,7 +296,7 @@ fn each_reason_to_refuse_is_named() {
             },
         ),
         ("notRead: CSINodes are unknown (forbidden)", |cluster| {
-            cluster.gap(Resource::CsiNodes, "forbidden")
+            cluster.gap(Resource::CsiNodes, "forbidden");
         }),
         (
             "autoscaler: autoscalers are unknown (forbidden)",
@@ -365,7 +366,7 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
         cluster
             .snapshot
             .nodes
-            .retain(|node| node.meta.name == "node-3")
+            .retain(|node| node.meta.name == "node-3");
     };
     assert_eq!(
         refusal_reasons(&network(alone), &Migrate::default()),
@@ -421,7 +422,7 @@ fn every_reason_against_a_node_counts() {
         "a driver that reports no limit has none"
     );
     let labelled = |cluster: &mut TestCluster| {
-        cluster.set().template.scheduling.labels = labels(&[("disk", "ssd")])
+        cluster.set().template.scheduling.labels = labels(&[("disk", "ssd")]);
     };
     let unlike = "target: node-4: does not match the pod's node selector or affinity";
     assert_eq!(reason(&labelled), unlike);

@@ -130,13 +130,13 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
 fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
     let cases: [(&str, Change); 5] = [
         ("claim: pvc/data-db-0 is terminating", |cluster| {
-            cluster.snapshot.claims[0].meta.deleting = ago(5)
+            cluster.snapshot.claims[0].meta.deleting = ago(5);
         }),
         ("resync: no member is known to be the master", |cluster| {
             cluster.member(0).role = Known::Unknown("no answer".to_owned());
         }),
         ("resync: several members are masters", |cluster| {
-            cluster.member(1).role = Known::Value(Role::Primary)
+            cluster.member(1).role = Known::Value(Role::Primary);
         }),
         ("cascade: db-2 has replicas: db-1", |cluster| {
             cluster.member(2).followers = Some(vec!["db-1".to_owned()]);
@@ -353,7 +353,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
         panic!("{:?}", plan.goal)
     };
     let lost = cluster_with_node_off(|cluster| {
-        cluster.member(0).role = Known::Unknown("no answer".to_owned())
+        cluster.member(0).role = Known::Unknown("no answer".to_owned());
     });
     assert!(
         refusal_reasons(&lost, "db-2")
