@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use crate::archive::ArchiveError;
 use crate::cluster::ClusterError;
 use crate::model::Objection;
+use crate::phrase::{Text, kubectl, text};
 
 /// Why a command failed. Scripts may rely on the exit code of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,22 +63,22 @@ pub struct Failure {
     /// Decides the exit code.
     pub kind: FailureKind,
     /// What happened, as a lower-case fragment; empty if it was printed already.
-    pub message: String,
+    pub message: Text,
     /// Lines that a view has formatted, printed after the message. The message itself is always one
     /// paragraph.
     pub details: String,
     /// What to run or check next.
-    pub hints: Vec<String>,
+    pub hints: Vec<Text>,
     /// The message without its claim that nothing was changed, for a command whose earlier runs
     /// have changed something.
-    pub cause: Option<Box<str>>,
+    pub cause: Option<Text>,
     /// The reasons of a refusal, which `details` shows.
     pub objections: Vec<Objection>,
 }
 
 impl Failure {
     /// Creates a failure without a hint.
-    pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
+    pub fn new(kind: FailureKind, message: impl Into<Text>) -> Self {
         Self {
             kind,
             message: message.into(),
@@ -89,16 +90,16 @@ impl Failure {
     }
 
     /// Creates a failure before any change.
-    pub fn unchanged(kind: FailureKind, cause: impl Into<String>) -> Self {
+    pub fn unchanged(kind: FailureKind, cause: impl Into<Text>) -> Self {
         let cause = cause.into();
         Self {
-            cause: Some(cause.as_str().into()),
-            ..Self::new(kind, format!("nothing was changed: {cause}"))
+            cause: Some(cause.clone()),
+            ..Self::new(kind, text!("nothing was changed: {}", cause))
         }
     }
 
     /// Creates a refusal before any change.
-    pub fn refused(cause: impl Into<String>) -> Self {
+    pub fn refused(cause: impl Into<Text>) -> Self {
         Self::unchanged(FailureKind::Refused, cause)
     }
 
@@ -108,7 +109,7 @@ impl Failure {
     }
 
     /// Adds a hint.
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn hint(mut self, hint: impl Into<Text>) -> Self {
         self.hints.push(hint.into());
         self
     }
@@ -121,7 +122,7 @@ impl Failure {
 
 impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
-        let message = error.to_string();
+        let message = error.message();
         match error {
             ClusterError::Config(_) | ClusterError::NotFound(_) => {
                 Self::new(FailureKind::Usage, message)
@@ -129,35 +130,46 @@ impl From<ClusterError> for Failure {
             ClusterError::Unreadable(_) => Self::new(FailureKind::Unreachable, message).hint(
                 "check the file with `kubectl config view`, or pass another one with --kubeconfig",
             ),
-            ClusterError::Credentials(_) => Self::new(FailureKind::Unreachable, message).hint(
-                "check that `kubectl get pods` works; `kubectl config view --minify` shows the \
-                 credential settings",
-            ),
-            ClusterError::Unauthorized { .. } => Self::new(FailureKind::Unreachable, message).hint(
-                "the credentials may have expired: log in again, then check with `kubectl auth \
-                 whoami`",
-            ),
-            ClusterError::Forbidden { .. } => Self::new(FailureKind::Unreachable, message).hint(
-                "docs/rbac.md lists the permissions for this command; yours: `kubectl auth can-i \
-                 --list`",
-            ),
+            ClusterError::Credentials(_) => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "check that {} works; `kubectl config view --minify` shows the credential \
+                     settings",
+                    kubectl("get pods", &[])
+                ))
+            }
+            ClusterError::Unauthorized { .. } => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "the credentials may have expired: log in again, then check with {}",
+                    kubectl("auth whoami", &[])
+                ))
+            }
+            ClusterError::Forbidden { .. } => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "docs/rbac.md lists the permissions for this command; yours: {}",
+                    kubectl("auth can-i --list", &[])
+                ))
+            }
             ClusterError::Unreachable { .. }
             | ClusterError::KubeletUnreachable { .. }
-            | ClusterError::TimedOut(_) => Self::new(FailureKind::Unreachable, message).hint(
-                "check that the cluster is right: `kubectl config current-context`, `kubectl \
-                 cluster-info`",
-            ),
-            ClusterError::NotServed { .. } | ClusterError::Malformed(_) => {
-                Self::new(FailureKind::Unreachable, message).hint(
-                    "a proxy or a login page may respond instead of the API server: check with \
-                     `kubectl version`",
-                )
+            | ClusterError::TimedOut(_) => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "check that the cluster is right: `kubectl config current-context`, {}",
+                    kubectl("cluster-info", &[])
+                ))
             }
-            ClusterError::Server { .. } => Self::new(FailureKind::Unreachable, message).hint(
-                "the API server or its backend may be unhealthy: check `kubectl get --raw \
-                 '/readyz?verbose'`",
-            ),
-            ClusterError::Conflict(_) | ClusterError::Outdated(_) => {
+            ClusterError::NotServed { .. } | ClusterError::Malformed(_) => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "a proxy or a login page may respond instead of the API server: check with {}",
+                    kubectl("version", &[])
+                ))
+            }
+            ClusterError::Server { .. } => {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "the API server or its backend may be unhealthy: check {}",
+                    kubectl("get --raw '/readyz?verbose'", &[])
+                ))
+            }
+            ClusterError::Conflict(_) | ClusterError::Blocked(_) | ClusterError::Outdated(_) => {
                 Self::new(FailureKind::Unreachable, message)
             }
             ClusterError::Expired => Self::new(FailureKind::Unreachable, message)
@@ -175,11 +187,15 @@ impl From<ArchiveError> for Failure {
             | ArchiveError::TooMany { .. }
             | ArchiveError::Duplicate { .. } => Self::new(FailureKind::Unreachable, message),
             ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {
-                Self::new(FailureKind::Unreachable, message).hint(
-                    "create a valid file with `kubectl stateful report -A > dump.json`, or \
-                     `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > \
-                     dump.json`",
-                )
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "create a valid file with {}, or {}",
+                    kubectl("stateful report -A", &[]).followed_by("> dump.json"),
+                    kubectl(
+                        "get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json",
+                        &[]
+                    )
+                    .followed_by("> dump.json")
+                ))
             }
         }
     }

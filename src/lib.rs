@@ -25,7 +25,7 @@ pub mod execute;
 pub mod failure;
 pub mod journal;
 pub mod model;
-mod phrase;
+pub mod phrase;
 pub mod plan;
 pub mod planner;
 pub mod ui;

@@ -15,6 +15,7 @@ use crate::model::{
     Call, Change, Code, Command, FindingRef, Remedy, Request, Rule, RunState, Severity, Snapshot,
     Uid,
 };
+use crate::phrase::{Text, text};
 
 /// While there is such a finding, a pod that is replaced loses its data.
 const LOST_WITH_POD: [Code; 3] = [
@@ -94,7 +95,7 @@ enum Verdict {
     /// It would do nothing.
     Needless,
     /// It is not shown, for this reason.
-    Withheld(String),
+    Withheld(Text),
 }
 
 struct Checker<'a> {
@@ -151,7 +152,7 @@ impl Checker<'_> {
             return Verdict::Safe;
         }
         if let Some(why) = command.calls.iter().find_map(|call| self.obstacle(call)) {
-            return Verdict::Withheld(why);
+            return Verdict::Withheld(why.into());
         }
         match &command.calls[..] {
             [Call::Plugin(..)] if FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
@@ -232,7 +233,7 @@ impl Checker<'_> {
             .iter()
             .try_for_each(|call| effect::apply(call, &mut snapshot))
         {
-            return Verdict::Withheld(format!("not now: {why}"));
+            return Verdict::Withheld(text!("not now: {why}"));
         }
         // Of the precautions, only those about PDBs follow from a command itself.
         let is_acute = |code: Code| {
@@ -248,9 +249,7 @@ impl Checker<'_> {
         match findings(&snapshot)
             .find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code))
         {
-            Some(new) => {
-                Verdict::Withheld(format!("not now: afterwards, {}", new.message.summary()))
-            }
+            Some(new) => Verdict::Withheld(text!("not now: afterwards, {}", new.message.summary())),
             None => Verdict::Safe,
         }
     }

@@ -9,6 +9,7 @@ use crate::engines;
 use crate::model::{
     Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid,
 };
+use crate::phrase::text;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::{
     self, Candidate, Cleanup, Migrate, Promote, Refusal, Restart, Situation, Strategy,
@@ -48,7 +49,7 @@ pub(super) fn suggest_switchover(
             database: head.name.clone(),
             to: None,
         };
-        blocker.next = Some(Command::plugin(&head.namespace, switchover).to_string());
+        blocker.next = Some(Box::new(Command::plugin(&head.namespace, switchover)));
     }
 }
 
@@ -66,14 +67,15 @@ impl Checker<'_> {
             (Some(Objection { measured, hint, .. }), _) => {
                 let hint = hint
                     .as_ref()
-                    .map(|hint| format!("; {hint}"))
+                    .map(|hint| text!("; {}", hint))
                     .unwrap_or_default();
-                Verdict::Withheld(format!(
-                    "`{}` refuses that now: {measured}{hint}",
-                    proposal.name()
+                Verdict::Withheld(text!(
+                    "`{}` refuses that now: {measured}{}",
+                    proposal.name(),
+                    hint
                 ))
             }
-            (None, Some(first)) => Verdict::Withheld(format!(
+            (None, Some(first)) => Verdict::Withheld(text!(
                 "`{}` refuses that without an override: {}",
                 proposal.name(),
                 first.measured

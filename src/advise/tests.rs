@@ -31,7 +31,7 @@ fn shown(command: &Change, change: build::Change) -> String {
         .remove(0);
     option
         .command
-        .map_or(option.action, |command| command.to_string())
+        .map_or(option.action.without_flags(), |command| command.to_string())
 }
 
 #[test]

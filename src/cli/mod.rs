@@ -17,8 +17,9 @@ use crate::commands::namespace_args::NamespaceArgs;
 use crate::commands::records::{self, Records};
 use crate::commands::{Command, Context};
 use crate::failure::{Failure, FailureKind};
+use crate::model::Namespace;
+use crate::phrase::Flags;
 use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
-use crate::view::CommandFlags;
 
 /// The program that kubectl runs to complete the words of this plugin.
 const COMPLETER: &str = "kubectl_complete-stateful";
@@ -153,7 +154,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
 impl Cli {
     /// The flags that suggested commands need to reach the same cluster and journals. Credentials
     /// are never printed.
-    fn flags(&self) -> CommandFlags {
+    fn flags(&self) -> Flags {
         let connect = &self.connect;
         let kubeconfig = connect
             .kubeconfig
@@ -175,9 +176,12 @@ impl Cli {
             .as_group
             .iter()
             .map(|group| ("--as-group", group.as_str()));
-        CommandFlags::new(
+        Flags::new(
             given.chain(groups),
-            self.namespaces.journal_namespace().as_ref(),
+            self.namespaces
+                .journal_namespace()
+                .as_ref()
+                .map(Namespace::as_str),
         )
     }
 

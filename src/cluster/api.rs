@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use super::list::{json_items, path};
 use super::{Cluster, ClusterError, JSON, Scope, Stored};
 use crate::model::{Namespace, Uid};
+use crate::phrase::text;
 
 /// The field manager, as recorded in `managedFields`.
 pub(crate) const MANAGER: &str = "kubectl-stateful";
@@ -203,7 +204,7 @@ impl<K: Metadata<Ty = ObjectMeta> + DeserializeOwned> Api<'_, K> {
     pub(crate) async fn get_same(&self, name: &str, uid: &Uid) -> Result<Stored<K>, ClusterError> {
         let found = self.get(name).await?;
         if found.uid() != uid.as_str() {
-            return Err(ClusterError::NotFound(format!(
+            return Err(ClusterError::NotFound(text!(
                 "{}/{name} was deleted and recreated",
                 K::URL_PATH_SEGMENT
             )));

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 
+use crate::phrase::Text;
 use crate::wire::Status;
 
 /// Why a request to the cluster failed.
@@ -32,8 +33,8 @@ pub enum ClusterError {
         action: String,
     },
     /// The object does not exist.
-    #[error("{0}")]
-    NotFound(String),
+    #[error("{}", .0.without_flags())]
+    NotFound(Text),
     /// The server does not support this resource: it is too old, or not an API server.
     #[error("the server at {server} does not support \"{action}\" (404)")]
     NotServed {
@@ -56,6 +57,9 @@ pub enum ClusterError {
     /// Another user or controller changed the object in the meantime.
     #[error("{0}")]
     Conflict(String),
+    /// A conflict that the user can end with the command in the message.
+    #[error("{}", .0.without_flags())]
+    Blocked(Text),
     /// The object changed between reading and writing; nothing was written. Read it again and
     /// retry.
     #[error("{0}")]
@@ -88,6 +92,15 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
+    /// The message for the user. Unlike `Display`, it keeps suggested commands as values.
+    pub fn message(&self) -> Text {
+        if let Self::NotFound(message) | Self::Blocked(message) = self {
+            message.clone()
+        } else {
+            self.to_string().into()
+        }
+    }
+
     /// Converts an unsuccessful response; `action` is verb and resource.
     pub(super) fn from_response(
         code: StatusCode,
@@ -112,7 +125,7 @@ impl ClusterError {
                     server: server.to_owned(),
                     action: action.to_owned(),
                 };
-                message.map_or_else(unknown, Self::NotFound)
+                message.map(Text::from).map_or_else(unknown, Self::NotFound)
             }
             code if code.is_redirection() => Self::Malformed(format!(
                 "the server at {server} returned a redirect for \"{action}\" ({code})"
@@ -166,6 +179,7 @@ impl ClusterError {
             | Self::NotServed { .. }
             | Self::Expired
             | Self::Conflict(_)
+            | Self::Blocked(_)
             | Self::Outdated(_)
             | Self::KubeletUnreachable { .. }
             | Self::Malformed(_) => false,

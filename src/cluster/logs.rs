@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Cluster, ClusterError};
 use crate::model::{ContainerName, Namespace, Pod};
+use crate::phrase::text;
 
 /// The number of lines: a stack trace and a shutdown may follow the error.
 const LINES: u32 = 200;
@@ -58,7 +59,7 @@ impl Cluster {
             .map_err(|_| ClusterError::TimedOut(format!("{TIMEOUT:?} for the log of {name}")))??;
         let text = String::from_utf8_lossy(&body);
         if text.starts_with(REMOVED) {
-            Err(ClusterError::NotFound(format!(
+            Err(ClusterError::NotFound(text!(
                 "the log of {name} was removed"
             )))
         } else {

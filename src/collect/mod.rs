@@ -28,6 +28,7 @@ use crate::model::{
     Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload,
     WorkloadName,
 };
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::RequiredReads;
 use crate::wire::{self, Object};
 
@@ -536,8 +537,9 @@ pub fn select_on_node(
         )));
     }
     if snapshot.nodes.iter().all(|one| one.name() != *node) {
-        return Err(ClusterError::NotFound(format!(
-            "node/{node} not found; `kubectl get nodes` lists them"
+        return Err(ClusterError::NotFound(text!(
+            "node/{node} not found; {} lists them",
+            kubectl("get nodes", &[])
         )));
     }
     let sets: HashSet<_> = members_on(snapshot, node)
@@ -554,28 +556,29 @@ pub fn not_found_message(
     scope: &Scope,
     existing: &[String],
     pods: &[Pod],
-) -> String {
+) -> Text {
     let location = match scope {
         Scope::All => "in any namespace".to_owned(),
         Scope::One(namespace) => format!("in namespace {namespace}"),
     };
     let others = match existing {
-        [] => String::new(),
+        [] => Text::default(),
         [first @ .., last] if first.len() < 6 => {
             let first = first.iter().map(|name| name.clone() + ", ");
-            format!("; existing: {}{last}", first.collect::<String>())
+            text!("; existing: {}{last}", first.collect::<String>())
         }
-        many => format!(
-            "; there are {} others, run `kubectl stateful status`",
-            many.len()
+        many => text!(
+            "; there are {} others, run {}",
+            many.len(),
+            kubectl("stateful status", &[])
         ),
     };
-    let message = format!("statefulset/{missing} not found {location}{others}");
-    let operator_hints = pods_only_operator_hints(pods, Some(missing.as_str()));
-    std::iter::once(message)
-        .chain(operator_hints)
-        .collect::<Vec<_>>()
-        .join("; ")
+    let mut parts = vec![text!(
+        "statefulset/{missing} not found {location}{}",
+        others
+    )];
+    parts.extend(pods_only_operator_hints(pods, Some(missing.as_str())));
+    Text::join(&parts, "; ")
 }
 
 /// Whether events may explain a problem: pods are missing, or PVCs are not bound or not resized.

@@ -18,7 +18,7 @@ use crate::model::{
     FENCE_LABEL, HELPER_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
     RELOCATION_TAINT, RETAINED_LABEL, Rule, WorkloadName, parse_ordinal, relocation_taint_value,
 };
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::WorkloadRef;
 use crate::planner::{self, Cleanup};
 
@@ -156,7 +156,7 @@ async fn leftovers(
     cluster: &Cluster,
     namespace: &Namespace,
     set: &WorkloadName,
-) -> Result<Vec<String>, ClusterError> {
+) -> Result<Vec<Text>, ClusterError> {
     // The name of a pod, or of one of its PVCs.
     let belongs_to = |name: &str, set: &str| {
         name.rsplit_once('-').is_some_and(|(stem, end)| {
@@ -185,15 +185,11 @@ async fn leftovers(
             keys.push(OUT_OF_SERVICE_TAINT);
         }
         for key in keys {
-            let uncordon = if node.is_cordoned() {
-                format!(" && {}", kubectl("uncordon {}", &[&name]))
-            } else {
-                String::new()
-            };
-            found.push(format!(
-                "let pods start on node/{name} again: `{}{uncordon}`",
-                kubectl("taint nodes {} {}-", &[&name, &key])
-            ));
+            let mut free = kubectl("taint nodes {} {}-", &[&name, &key]);
+            if node.is_cordoned() {
+                free = free.and(kubectl("uncordon {}", &[&name]));
+            }
+            found.push(text!("let pods start on node/{name} again: {}", free));
         }
     }
 
@@ -205,8 +201,8 @@ async fn leftovers(
         .iter()
         .filter(|claim| claim.label(HELPER_LABEL).is_some() && is_of_member(claim.name()))
     {
-        found.push(format!(
-            "delete a temporary PVC; its PV is kept: `{}`",
+        found.push(text!(
+            "delete a temporary PVC; its PV is kept: {}",
             kubectl("delete pvc {} -n {}", &[&claim.name(), namespace])
         ));
     }
@@ -226,8 +222,9 @@ async fn leftovers(
                 r#"patch pv {} --type merge -p '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'"#,
                 &[&volume.name()],
             );
-            found.push(format!(
-                "if you no longer need this data of pvc/{claim}, erase it: `{patch}`"
+            found.push(text!(
+                "if you no longer need this data of pvc/{claim}, erase it: {}",
+                patch
             ));
         }
     }

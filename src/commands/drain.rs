@@ -19,7 +19,7 @@ use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals, list_runs};
 use crate::model::{Objection, Overrides, Resource, Rule, Snapshot, Workload, WorkloadName};
-use crate::phrase::{self, kubectl, list};
+use crate::phrase::{self, CommandLine, Flags, kubectl, list, text};
 use crate::plan::{self, Consent, Goal, Plan, Sequence, WorkloadRef};
 use crate::planner::drain::{self as planner, Departure, Drain, Way, departures};
 use crate::planner::{Migrate, Refusal};
@@ -126,18 +126,15 @@ pub(super) async fn drain(
         .collect();
     let result = Box::pin(command.run_stages(&mut databases)).await;
     result.map_err(|failure| {
-        failure.hint(format!(
-            "`{}` continues with all databases",
+        failure.hint(text!(
+            "{} continues with all databases",
             command.command_line()
         ))
     })?;
 
     // Other pods may have been scheduled on the node before it was cordoned.
     require_none(&command.remaining().await?, settings).map_err(|failure| {
-        let again = format!(
-            "when they can leave, run `{}` again",
-            command.command_line()
-        );
+        let again = text!("when they can leave, run {} again", command.command_line());
         let mut members = outline
             .databases
             .iter()
@@ -145,8 +142,8 @@ pub(super) async fn drain(
         let has_stopped = members.any(|member| {
             matches!(member.way, Way::Stop | Way::Stopped) && member.objections.is_empty()
         });
-        let start = format!(
-            "or start the stopped members with `{}`",
+        let start = text!(
+            "or start the stopped members with {}",
             kubectl("uncordon {}", &[node])
         );
         if has_stopped {
@@ -188,7 +185,7 @@ impl DrainCommand<'_> {
         }
     }
 
-    fn command_line(&self) -> String {
+    fn command_line(&self) -> CommandLine {
         let for_good = if self.settings.for_good {
             " --for-good"
         } else {
@@ -199,7 +196,10 @@ impl DrainCommand<'_> {
         } else {
             format!(" {}", self.scope_flag())
         };
-        kubectl("stateful drain {}", &[&self.settings.node]) + for_good + &namespace
+        kubectl(
+            &format!("stateful drain {{}}{for_good}{namespace}"),
+            &[&self.settings.node],
+        )
     }
 
     fn scope_flag(&self) -> String {
@@ -352,7 +352,8 @@ impl DrainCommand<'_> {
                 Err(failure)
                     if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) =>
                 {
-                    departure.objections = objections_of(failure);
+                    departure.objections =
+                        objections_of(failure, self.migrations.change.context.ui.flags());
                 }
                 Err(failure) => return Err(failure),
             }
@@ -533,7 +534,7 @@ impl DrainCommand<'_> {
             (Scope::All, false) => "is ready for maintenance".to_owned(),
         };
         change.report_completed(
-            &format!("{node} {state} ({})", phrase::duration(took.as_secs())),
+            &text!("{node} {state} ({})", phrase::duration(took.as_secs())),
             &[],
         )?;
         let ui = &change.context.ui;
@@ -547,11 +548,12 @@ impl DrainCommand<'_> {
 }
 
 /// The reasons of a refusal, also if it has only a message.
-fn objections_of(failure: Failure) -> Vec<Objection> {
+fn objections_of(failure: Failure, flags: &Flags) -> Vec<Objection> {
     if !failure.objections.is_empty() {
         return failure.objections;
     }
-    let objection = Rule::Condition.permanent(failure.cause.map_or(failure.message, String::from));
+    let objection =
+        Rule::Condition.permanent(failure.cause.unwrap_or(failure.message).render(flags));
     let objection = objection.limit("each run of a drain must be able to start");
     match failure.hints.into_iter().next() {
         Some(hint) => vec![objection.hint(hint)],

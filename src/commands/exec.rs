@@ -12,7 +12,7 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Role;
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::planner::session::{self, Session};
 
 /// Arguments of `exec`.
@@ -73,7 +73,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let pod = chosen.map_err(|why| {
         let status = kubectl("stateful status {} -n {}", &[&name, namespace]);
         Failure::new(FailureKind::Refused, why)
-            .hint(format!("pass a pod instead; `{status}` lists them"))
+            .hint(text!("pass a pod instead; {} lists them", status))
     })?;
     let Session {
         role,
@@ -84,9 +84,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             FailureKind::Usage,
             format!("no interactive client is known for {}", situation.display()),
         )
-        .hint(format!(
-            "pass a program: `{}`",
-            kubectl("stateful exec {} -n {} -- COMMAND", &[&pod, namespace])
+        .hint(text!(
+            "pass a program: {}",
+            kubectl("stateful exec {} -n {}", &[&pod, namespace]).followed_by("-- COMMAND")
         ))
     })?;
     let role = role.map_or("role unknown", Role::word);

@@ -4,7 +4,7 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
-use crate::phrase::kubectl;
+use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::{JournalEvent, Run, WorkloadRef};
 use crate::ui::Ui;
 
@@ -126,13 +126,13 @@ pub(super) fn with_recovery_hints(
         run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
     let alternative = match run {
         Some(run) if can_be_undone && run.has_nothing_to_revert() => {
-            format!(
-                "or end it here with `{}`; nothing can be reverted",
+            text!(
+                "or end it here with {}; nothing can be reverted",
                 command("undo", workload, location)
             )
         }
         Some(run) if can_be_undone && run.has_started_point_of_no_return() => {
-            format!(
+            text!(
                 "only if the point of no return has not taken effect, {}",
                 undo_hint(workload, location)
             )
@@ -157,24 +157,24 @@ pub(super) fn with_recovery_hints(
 }
 
 /// The hint for continuing a run.
-pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("continue with `{}`", command("resume", workload, location))
+pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
+    text!("continue with {}", command("resume", workload, location))
 }
 
 /// The hint for undoing a run.
-pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("revert with `{}`", command("undo", workload, location))
+pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
+    text!("revert with {}", command("undo", workload, location))
 }
 
 /// The hint for closing a run that can be neither continued nor undone.
-pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!(
-        "or abandon its remaining steps with `{}`",
+pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
+    text!(
+        "or abandon its remaining steps with {}",
         command("undo --abandon", workload, location)
     )
 }
 
-fn command(subcommand: &str, workload: &WorkloadRef, location: JournalLocation) -> String {
+fn command(subcommand: &str, workload: &WorkloadRef, location: JournalLocation) -> CommandLine {
     let local = if location == JournalLocation::Local {
         " --journal local"
     } else {

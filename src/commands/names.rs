@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Scope};
 use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{PodName, Workload, WorkloadName};
-use crate::phrase;
+use crate::phrase::{self, kubectl, text};
 
 /// Resolves a name that no database has: as a member, which is returned with its StatefulSet, or
 /// else as a Helm release.
@@ -141,9 +141,10 @@ pub(super) async fn look_elsewhere(
     match namespaces.as_slice() {
         [] => missing,
         [one] => missing.hint(format!("{name} is in namespace {one}: pass `-n {one}`")),
-        several => missing.hint(format!(
-            "{name} is in {} other namespaces: `kubectl stateful status -A`",
-            several.len()
+        several => missing.hint(text!(
+            "{name} is in {} other namespaces: {}",
+            several.len(),
+            kubectl("stateful status -A", &[])
         )),
     }
 }

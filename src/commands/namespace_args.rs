@@ -5,6 +5,7 @@ use clap::Args;
 use crate::cluster::{Cluster, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Namespace, WorkloadName};
+use crate::phrase::{kubectl, text};
 
 /// The selected namespaces.
 #[derive(Clone, Debug, Default, Args)]
@@ -146,10 +147,10 @@ fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
             FailureKind::Usage,
             format!("`{word}` is not a valid name of a StatefulSet"),
         )
-        .hint(
-            "valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful \
-             status` lists them",
-        ));
+        .hint(text!(
+            "valid names have only lower-case letters, digits, dashes and dots; {} lists them",
+            kubectl("stateful status", &[])
+        )));
     }
     Ok(name.into())
 }
@@ -162,7 +163,7 @@ mod tests {
         let args: Vec<String> = args.iter().map(|word| (*word).to_owned()).collect();
         parse_names(&args)
             .map(|names| names.into_iter().map(|name| name.0).collect())
-            .map_err(|failure| failure.message)
+            .map_err(|failure| failure.message.without_flags())
     }
 
     #[test]

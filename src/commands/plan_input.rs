@@ -20,7 +20,7 @@ use crate::journal::{JournalLocation, unfinished_recreations};
 use crate::model::{
     DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
 };
-use crate::phrase::{kubectl, list};
+use crate::phrase::{kubectl, list, text};
 use crate::plan::{Plan, RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
@@ -242,10 +242,7 @@ fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
         list(&names)
     );
     Failure::refused(message)
-        .hint(format!(
-            "confirm that once: `{}`",
-            kubectl(&template, &words)
-        ))
+        .hint(text!("confirm that once: {}", kubectl(&template, &words)))
         .hint("if they are separate databases, give each its own value")
 }
 
@@ -345,7 +342,10 @@ fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
         FailureKind::Usage,
         format!("statefulset/{name} not found{in_namespace}"),
     )
-    .hint("`kubectl stateful status` lists the StatefulSets")
+    .hint(text!(
+        "{} lists the StatefulSets",
+        kubectl("stateful status", &[])
+    ))
 }
 
 /// Finds the StatefulSet that a word names, or the member. A name that could be both is refused.

@@ -17,7 +17,7 @@ use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
     Candidate, Promote, Refusal, Situation, candidates, has_shard_leaders, is_step_down,
@@ -407,8 +407,10 @@ impl PromoteCommand<'_> {
             "stateful undo {} -n {}",
             &[&workload.name, &workload.namespace],
         );
-        let hint =
-            format!("the members that were read stay fenced, until the recovery or `{undo}`");
+        let hint = text!(
+            "the members that were read stay fenced, until the recovery or {}",
+            undo
+        );
         let still_fenced = |failure: Failure| {
             if failure.kind == FailureKind::Refused {
                 failure.hint(hint)
@@ -582,7 +584,7 @@ impl PromoteCommand<'_> {
         let plan = promote(&situation, to, self.request, run_id(now), now);
         let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let note = self.blocked_helper_pod(&plan, &snapshot).await;
-        plan.interim_notes.extend(note);
+        plan.interim_notes.extend(note.map(Text::from));
         Ok(plan)
     }
 

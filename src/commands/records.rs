@@ -9,6 +9,7 @@ use itertools::Itertools;
 use super::Context;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Objection;
+use crate::phrase::{Flags, Text, ToText};
 use crate::plan::{Event, Plan};
 use crate::view::record::{Outcome, Reason, Record, RunDone, Summary};
 use crate::view::{self, Screen};
@@ -23,7 +24,7 @@ pub struct Records {
 
 impl Context {
     /// Reports that the cluster already is as requested.
-    pub(super) fn nothing_to_do(&self, message: &str) {
+    pub(super) fn nothing_to_do(&self, message: &(impl ToText + ?Sized)) {
         self.conclude(message);
         let mut summary = self.records.summary.borrow_mut();
         if summary.runs.is_empty() {
@@ -32,15 +33,18 @@ impl Context {
     }
 
     /// Reports the end of a command that has run no step.
-    pub(super) fn conclude(&self, message: &str) {
+    pub(super) fn conclude(&self, message: &(impl ToText + ?Sized)) {
         self.ui.status(message);
         self.set_result(message, &[]);
     }
 
-    pub(super) fn set_result(&self, text: &str, next: &[String]) {
+    pub(super) fn set_result(&self, text: &(impl ToText + ?Sized), next: &[Text]) {
         let mut summary = self.records.summary.borrow_mut();
-        text.clone_into(&mut summary.text);
-        summary.next.extend_from_slice(next);
+        let flags = self.ui.flags();
+        summary.text = text.to_text().render(flags);
+        summary
+            .next
+            .extend(next.iter().map(|hint| hint.render(flags)));
     }
 
     pub(super) fn print_event(&self, event: &Event, plan: &Plan) {
@@ -48,14 +52,18 @@ impl Context {
         if !runs.contains(&plan.id.0) {
             runs.push(plan.id.0.clone());
         }
-        self.print_record(&Record::of(event, plan));
+        self.print_record(&Record::of(event, plan, self.ui.flags()));
     }
 
     pub(super) fn print_run(&self, plan: &Plan, outage: Option<Duration>) {
         let done = RunDone::new(plan, outage);
         self.set_result(&done.text, &plan.cleanup_notes);
         let mut summary = self.records.summary.borrow_mut();
-        let ways_back = view::plan::ways_back(plan, &Screen::PLAIN);
+        let screen = Screen {
+            flags: self.ui.flags().clone(),
+            ..Screen::PLAIN
+        };
+        let ways_back = view::plan::ways_back(plan, &screen);
         summary.next.extend(
             ways_back
                 .lines()
@@ -77,18 +85,11 @@ impl Context {
         }
         let mut summary = self.records.summary.take();
         if let Some(failure) = failure {
-            summary = failed(summary, failure);
+            summary = failed(summary, failure, self.ui.flags());
         } else if is_dry_run && summary.outcome == Outcome::Done {
             summary.outcome = Outcome::DryRun;
         }
-        for text in summary.next.iter_mut().chain(
-            summary
-                .reasons
-                .iter_mut()
-                .filter_map(|reason| reason.fix.as_mut()),
-        ) {
-            *text = self.ui.flags().add_to_text(text);
-        }
+
         self.print_record(&Record::Result(summary));
     }
 
@@ -108,14 +109,14 @@ pub fn usage_error(error: &clap::Error) -> Record {
         .map(str::trim)
         .join(" ");
     let failure = Failure::new(FailureKind::Usage, message.trim_start_matches("error: "));
-    Record::Result(failed(Summary::default(), &failure))
+    Record::Result(failed(Summary::default(), &failure, &Flags::NONE))
 }
 
-fn failed(so_far: Summary, failure: &Failure) -> Summary {
+fn failed(so_far: Summary, failure: &Failure, flags: &Flags) -> Summary {
     let reason = |objection: &Objection| Reason {
         check: objection.rule,
-        text: objection.measured.clone(),
-        fix: objection.hint.clone(),
+        text: objection.full_reason().render(flags),
+        fix: objection.hint.as_ref().map(|hint| hint.render(flags)),
         allow: objection.rule.allow().map(|word| word.to_string()),
     };
     Summary {
@@ -130,9 +131,13 @@ fn failed(so_far: Summary, failure: &Failure) -> Summary {
             | FailureKind::Findings => Outcome::Error,
         },
         exit_code: failure.kind.exit_code(),
-        text: failure.message.clone(),
+        text: failure.message.render(flags),
         reasons: failure.objections.iter().map(reason).collect(),
-        next: failure.hints.clone(),
+        next: failure
+            .hints
+            .iter()
+            .map(|hint| hint.render(flags))
+            .collect(),
         ..so_far
     }
 }

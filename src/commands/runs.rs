@@ -16,7 +16,7 @@ use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::model::Rule;
-use crate::phrase::{self, kubectl};
+use crate::phrase::{self, kubectl, text};
 use crate::plan::{Goal, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
@@ -198,9 +198,10 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     }
 
     let resume = resume_hint(&journals.workload, journals.location);
-    let hint = format!(
-        "the {} is only partly done; before any other change, you can {resume}",
-        sequence.noun()
+    let hint = text!(
+        "the {} is only partly done; before any other change, you can {}",
+        sequence.noun(),
+        resume
     );
     let result = Box::pin(continue_sequence(
         &change,
@@ -340,7 +341,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             resume_hint(&journals.workload, journals.location)
         } else {
             "`migrate` with --size or --storage-class copies the data back to volumes as before"
-                .to_owned()
+                .into()
         };
         return Err(Failure::refused(message).hint(hint));
     }
@@ -541,14 +542,14 @@ fn single_unfinished_workload(
         .collect();
     match (open.pop(), names.as_slice()) {
         (Some(only), [_]) => Ok(only),
-        (None, _) => {
-            Err(
-                Failure::new(FailureKind::Usage, "no run of this namespace is unfinished").hint(
-                    "pass -n for another namespace, or a StatefulSet; `kubectl stateful history` \
-                     lists all runs",
-                ),
-            )
-        }
+        (None, _) => Err(Failure::new(
+            FailureKind::Usage,
+            "no run of this namespace is unfinished",
+        )
+        .hint(text!(
+            "pass -n for another namespace, or a StatefulSet; {} lists all runs",
+            kubectl("stateful history", &[])
+        ))),
         (Some(_), several) => Err(Failure::new(
             FailureKind::Usage,
             format!(
@@ -637,8 +638,8 @@ async fn select_run(
         .map_err(|error| journal_failure(&error))?;
     warn_unreadable_journals(ui, found.cluster_unreadable.as_deref());
     let workload = &journals.workload.clone();
-    let hint = format!(
-        "`{}` lists the runs",
+    let hint = text!(
+        "{} lists the runs",
         kubectl(
             "stateful history {} -n {}",
             &[&workload.name, &workload.namespace]
@@ -666,8 +667,8 @@ async fn select_run(
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
             .hint("use the version of kubectl-stateful that wrote its journal")
             .hint(match chosen.location {
-                JournalLocation::Cluster => format!(
-                    "or abandon it: `{}`",
+                JournalLocation::Cluster => text!(
+                    "or abandon it: {}",
                     kubectl(
                         "delete configmap {} -n {}",
                         &[
@@ -677,7 +678,7 @@ async fn select_run(
                     )
                 ),
                 JournalLocation::Local => {
-                    format!(
+                    text!(
                         "or abandon it: delete {}.local.jsonl below \
                          ~/.local/state/kubectl-stateful",
                         chosen.id

@@ -6,6 +6,7 @@ use crate::model::{
     Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Severity, Variant,
     Workload,
 };
+use crate::phrase::{kubectl, text};
 use crate::plan::Step;
 
 /// The addition of a member.
@@ -162,7 +163,7 @@ pub(crate) fn unlisted_member(engine: &Engine, pod: &PodName) -> Finding {
     non_member_finding(
         pod,
         "is running but is not in the cluster",
-        &format!("it is no copy of the data{command}"),
+        format!("it is no copy of the data{command}"),
     )
 }
 
@@ -203,10 +204,13 @@ pub(crate) fn restarting_non_members<'a>(
         .map(Pod::name)
         .collect();
     let next = scale_back_command(workload, &pods);
-    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up \
-               --delete-pvcs` adds it as a new one";
-    let finding =
-        |pod| non_member_finding(pod, "restarts and is not in the cluster", why).next(next.clone());
+    let why = text!(
+        "a decommissioned node does not start on its old volume; {} adds it as a new one",
+        kubectl("stateful scale-up --delete-pvcs", &[])
+    );
+    let finding = |pod| {
+        non_member_finding(pod, "restarts and is not in the cluster", &why).next(next.clone())
+    };
     pods.iter().map(finding).collect()
 }
 

@@ -4,7 +4,7 @@ use super::ProbeAnswers;
 use crate::model::{
     ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload,
 };
-use crate::phrase::{command, kubectl};
+use crate::phrase::{Text, command, kubectl, text};
 use crate::plan::{
     AppliedWhen, BoundVolume, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo,
 };
@@ -475,8 +475,8 @@ impl RepairRequest<'_> {
                     let replicas = ordinal
                         .saturating_sub(self.workload.first_ordinal)
                         .saturating_add(1);
-                    objection.hint(format!(
-                        "bring it back: `{}`",
+                    objection.hint(text!(
+                        "bring it back: {}",
                         kubectl(
                             "scale statefulset {} --replicas {} -n {}",
                             &[&meta.name, &replicas, &meta.namespace]
@@ -527,9 +527,9 @@ pub struct Promotion {
     /// s".
     pub summary: String,
     /// Notes shown with the plan, and again at the end of the run.
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// Notes that apply only until the run has finished.
-    pub interim_notes: Vec<String>,
+    pub interim_notes: Vec<Text>,
     /// Steps while the old primary still accepts writes.
     pub before: Vec<Step>,
     /// Steps that fence the old primary.

@@ -7,6 +7,7 @@ use super::condition::Condition;
 use super::removal::holds_if;
 use super::{MemberServer, ProbeAnswers};
 use crate::model::{Objection, Verdict, Workload};
+use crate::phrase::Text;
 use crate::plan::{Check, Effect, Step};
 
 /// Plans a transfer, or returns the reason against it.
@@ -65,7 +66,7 @@ pub struct TransferRequest<'a> {
 pub struct Transfer {
     /// What clients notice, shown above the steps.
     pub summary: &'static str,
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// Steps while the leader still accepts writes.
     pub before: Vec<Step>,
     /// The transfer. It changes nothing if the member is no longer the leader.

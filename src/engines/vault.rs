@@ -24,7 +24,7 @@ use crate::model::{
     Call, Code, Command, Finding, Known, Objection, Pod, PodName, ProbeOutput, Role, Rule,
     Severity, Topology, Workload,
 };
-use crate::phrase::{command, kubectl};
+use crate::phrase::{command, kubectl, text};
 use crate::plan::{Effect, Step, Timeout, Undo};
 
 /// How a workload is recognised as Vault.
@@ -115,8 +115,12 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "active",
     follower: "standby",
     learner: "non-voter",
-    unlisted_hint: "it was removed, and can rejoin only with an empty volume: scale down, then run \
-                    `kubectl stateful scale-up --delete-pvcs`",
+    unlisted_hint: || {
+        text!(
+            "it was removed, and can rejoin only with an empty volume: scale down, then run {}",
+            kubectl("stateful scale-up --delete-pvcs", &[])
+        )
+    },
 };
 
 /// The status of a server.
@@ -246,12 +250,13 @@ fn transfer(
                 .map_or("vault", |one| one.program),
         );
         let login = kubectl(
-            "exec -it -n {} {} -- {} login",
-            &[&request.workload.meta.namespace, pod, &program],
-        );
+            "exec -it -n {} {}",
+            &[&request.workload.meta.namespace, pod],
+        )
+        .followed_by(&command("-- {} login", &[&program]));
         Rule::NotQueried
             .permanent(format!("{pod} has no token with sudo on sys/step-down"))
-            .hint(format!("log in there: `{login}`"))
+            .hint(text!("log in there: {}", login))
     })?;
     Ok(Transfer {
         summary: "no data loss; requests fail for about two seconds",

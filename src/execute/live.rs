@@ -23,6 +23,7 @@ use crate::model::{
     AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot,
     UNREADABLE,
 };
+use crate::phrase::text;
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan,
     Process, Relocation, RequiredReads, Stage, Timeout,
@@ -386,7 +387,7 @@ impl<'a> LiveCluster<'a> {
             return Ok(planned.clone());
         };
         EndpointTarget::of(&pod)
-            .ok_or_else(|| SendError::RetryLater(format!("{} has no address yet", pod.meta.name)))
+            .ok_or_else(|| SendError::RetryLater(text!("{} has no address yet", pod.meta.name)))
     }
 
     async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
@@ -411,7 +412,7 @@ impl<'a> LiveCluster<'a> {
             .await?;
         if !is_evicted {
             return Err(SendError::RetryLater(
-                "a PDB does not allow the eviction now".to_owned(),
+                "a PDB does not allow the eviction now".into(),
             ));
         }
 
@@ -485,7 +486,7 @@ impl<'a> LiveCluster<'a> {
 
     async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
         if !engines::is_hook(operation) {
-            return engines::argv(operation).map_err(SendError::Refused);
+            return engines::argv(operation).map_err(|why| SendError::Refused(why.into()));
         }
         let snapshot = Box::pin(self.observe(RequiredReads::default())).await?;
         let workload = snapshot
@@ -493,8 +494,8 @@ impl<'a> LiveCluster<'a> {
             .iter()
             .find(|set| set.meta.uid == self.plan.workload.uid);
         let workload =
-            workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".to_owned()))?;
-        engines::hook_argv(operation, workload).map_err(SendError::Refused)
+            workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".into()))?;
+        engines::hook_argv(operation, workload).map_err(|why| SendError::Refused(why.into()))
     }
 
     /// Runs a command in the pod recorded in the plan, and returns its output.
@@ -544,7 +545,8 @@ impl<'a> LiveCluster<'a> {
         let mut operation = operation.clone();
         if let Some(lookup) = engines::id_lookup(&operation) {
             let members = self.run(pod, container, &lookup.query).await?;
-            operation = (lookup.complete)(&operation, &members).map_err(SendError::RetryLater)?;
+            operation = (lookup.complete)(&operation, &members)
+                .map_err(|why| SendError::RetryLater(why.into()))?;
         }
 
         let command = self.command(&pod.name, container, &operation).await?;
@@ -594,7 +596,7 @@ impl<'a> LiveCluster<'a> {
         )
         .await?;
         let input = match (state, &helper.input) {
-            (HelperState::Starting(why), _) => return Err(SendError::RetryLater(why)),
+            (HelperState::Starting(why), _) => return Err(SendError::RetryLater(why.into())),
             (state, None) => return Box::pin(self.finish_helper_pod(helper, state)).await,
             (HelperState::Running, Some(input)) => input,
             (HelperState::Succeeded | HelperState::Failed(_), Some(_)) => return Ok(()),
@@ -625,7 +627,7 @@ impl<'a> LiveCluster<'a> {
                 .unwrap_or_default()),
             (HelperState::Succeeded, Some(_)) => Err("the server has stopped".to_owned()),
             (HelperState::Starting(_) | HelperState::Running, awaited) => {
-                let at_work = || SendError::RetryLater("the helper pod is at work".to_owned());
+                let at_work = || SendError::RetryLater("the helper pod is at work".into());
                 let Some(text) = awaited else {
                     return Err(at_work());
                 };
@@ -653,7 +655,7 @@ impl<'a> LiveCluster<'a> {
         if let Err(why) = result {
             // The failed pod is deleted, so that `resume` creates a new one.
             helper::delete(cluster, workload, &helper.name, &[]).await?;
-            return Err(SendError::Refused(format!(
+            return Err(SendError::Refused(text!(
                 "the helper pod has failed: {why}"
             )));
         }
@@ -705,11 +707,11 @@ impl<'a> LiveCluster<'a> {
         }
 
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
-            let plugin_path =
-                std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
+            let plugin_path = std::env::current_exe()
+                .map_err(|error| SendError::Refused(error.to_string().into()))?;
             let path = find_mover(&plugin_path, architecture)
-                .map_err(|error| SendError::Refused(error.to_string()))?;
-            std::fs::read(path).map_err(|error| SendError::Refused(error.to_string()))
+                .map_err(|error| SendError::Refused(error.to_string().into()))?;
+            std::fs::read(path).map_err(|error| SendError::Refused(error.to_string().into()))
         };
         let programs = [
             program(&relocation.source.architecture)?,
@@ -777,7 +779,7 @@ impl<'a> LiveCluster<'a> {
         ) {
             (Ok(_), _) => Ok(()),
             (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => Err(
-                with_index(SendError::Refused(format!("{trigger_error}; {why}"))),
+                with_index(SendError::Refused(text!("{}; {}", trigger_error, why))),
             ),
             (Err(error), _) => Err(with_index(error)),
         }
@@ -807,7 +809,7 @@ impl<'a> LiveCluster<'a> {
             .iter()
             .any(|set| set.has_member(&pod.name))
         {
-            return Err(SendError::Refused(format!(
+            return Err(SendError::Refused(text!(
                 "{} is no longer a member: the StatefulSet was scaled down",
                 pod.name
             )));
@@ -820,17 +822,17 @@ impl<'a> LiveCluster<'a> {
                     .iter()
                     .all(|found| found.meta.name != pod.name) =>
             {
-                Err(SendError::RetryLater(format!(
+                Err(SendError::RetryLater(text!(
                     "pod/{} is not recreated yet",
                     pod.name
                 )))
             }
             Known::Value(Some(found)) => Ok(Some(found.clone())),
-            Known::Value(None) => Err(SendError::Refused(format!(
+            Known::Value(None) => Err(SendError::Refused(text!(
                 "pod/{} was recreated since the plan was made, and does not have the same volumes",
                 pod.name
             ))),
-            Known::Unknown(why) => Err(SendError::RetryLater(format!(
+            Known::Unknown(why) => Err(SendError::RetryLater(text!(
                 "cannot determine the volumes of pod/{}: {why}",
                 pod.name
             ))),
@@ -902,12 +904,12 @@ impl From<ClusterError> for SendError {
     fn from(error: ClusterError) -> Self {
         if matches!(error, ClusterError::Outdated(_)) {
             // A controller changed the same object, or a node sent a heartbeat: read it again.
-            return Self::RetryLater("the object was modified concurrently; retrying".to_owned());
+            return Self::RetryLater("the object was modified concurrently; retrying".into());
         }
         if error.is_outcome_unknown() {
-            Self::OutcomeUnknown(error.to_string())
+            Self::OutcomeUnknown(error.message())
         } else {
-            Self::Refused(error.to_string())
+            Self::Refused(error.message())
         }
     }
 }
@@ -916,11 +918,11 @@ impl From<ClusterError> for SendError {
 fn command_output(pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
     match outcome {
         Outcome::Done(value) => Ok(value),
-        Outcome::Again(why) => Err(SendError::RetryLater(format!("{pod}: {why}"))),
-        Outcome::Failed(why) => Err(SendError::Refused(format!(
+        Outcome::Again(why) => Err(SendError::RetryLater(text!("{pod}: {why}"))),
+        Outcome::Failed(why) => Err(SendError::Refused(text!(
             "the command in {pod} failed: {why}"
         ))),
-        Outcome::Unknown(why) => Err(SendError::OutcomeUnknown(format!(
+        Outcome::Unknown(why) => Err(SendError::OutcomeUnknown(text!(
             "the result of the command in {pod} is unknown: {why}"
         ))),
     }

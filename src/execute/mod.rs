@@ -36,6 +36,7 @@ use tokio::time::Instant;
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
 use crate::model::{Objection, Verdict};
+use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress,
     ROLES_KNOWN_FOR, RequiredReads, Run, Stage, Step, When,
@@ -72,10 +73,10 @@ pub enum StopReason {
         /// The current step.
         step: usize,
         /// The condition the step was waiting for; empty if none.
-        wait_reason: String,
+        wait_reason: Text,
     },
     /// A step failed.
-    Failed { step: usize, why: String },
+    Failed { step: usize, why: Text },
     /// The journal cannot be written. A step must be recorded before it runs.
     Journal { step: usize, why: JournalError },
 }
@@ -109,7 +110,7 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         target,
         journal,
         options,
-        wait_reason: String::new(),
+        wait_reason: Text::default(),
         last_attempt,
         roles_checked: last_attempt,
         planned: last_attempt,
@@ -167,7 +168,7 @@ struct Execution<'e, T, J> {
     journal: &'e mut J,
     options: &'e ExecutionOptions<'e>,
     /// Reported if the run is interrupted.
-    wait_reason: String,
+    wait_reason: Text,
     /// When the preconditions of the last attempt held; `None` in a run that was just resumed.
     last_attempt: Option<Stopwatch>,
     /// When the roles of all members were last known; `None` in a run that was just resumed.
@@ -206,7 +207,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
-        self.wait_reason.clear();
+        self.wait_reason = Text::default();
         (self.options.report)(Event::Started { step: index });
 
         let may_be_applied = *progress != Progress::Waiting || step.when == When::UnlessApplied;
@@ -257,7 +258,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         };
 
         let mut requires = all(|step| &step.requires);
-        self.wait_reason.clear();
+        self.wait_reason = Text::default();
         for part in [first..promotion, promotion..last + 1] {
             if part.is_empty() {
                 continue;
@@ -338,7 +339,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             } => JournalEvent::Interrupted { step: *step },
             StopReason::Failed { step, why } => JournalEvent::Failed {
                 step: *step,
-                why: why.clone(),
+                why: why.without_flags(),
             },
             StopReason::Journal { .. } => return stop,
         };
@@ -352,7 +353,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         match stop {
             StopReason::Failed { step, why } if !has_lost_lock => StopReason::Failed {
                 step,
-                why: format!("{why}; and {error}"),
+                why: text!("{}; and {error}", why),
             },
             StopReason::Failed { step, .. }
             | StopReason::Interrupted { step, .. }
@@ -448,7 +449,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         {
             return Err(StopReason::Failed {
                 step,
-                why: OUTDATED_DATA_LOSS.to_owned(),
+                why: OUTDATED_DATA_LOSS.into(),
             });
         }
         Ok(())
@@ -554,7 +555,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Returns to the final pass of a migration, unless the member has been down for too long.
-    fn repeat_final_copy(&self, mut wait: Wait, why: String) -> Result<Next, StopReason> {
+    fn repeat_final_copy(&self, mut wait: Wait, why: Text) -> Result<Next, StopReason> {
         let Some((step, _)) = self.plan.stage(Stage::Finish) else {
             return Err(StopReason::Failed {
                 step: wait.step,
@@ -607,7 +608,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     self.journal.confirm_lock().await.map_err(journal_error)?;
                     if awake.elapsed() > 2 * MAX_CHECK_AGE || checked.was_suspended() {
                         let why = "this process was suspended, or lost its connection".to_owned();
-                        return Ok(Err((0, SendError::OutcomeUnknown(why))));
+                        return Ok(Err((0, SendError::OutcomeUnknown(why.into()))));
                     }
                     awake = Stopwatch::start();
                 }

@@ -13,6 +13,7 @@ use super::{
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
+use crate::phrase::{Text, ToText, text};
 use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
 use crate::planner;
 
@@ -114,7 +115,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Verdict::Fails(objection) if objection.is_lasting() => {
                     return Err(StopReason::Failed {
                         step: index,
-                        why: objection.to_string(),
+                        why: objection.to_text(),
                     });
                 }
                 Verdict::Fails(objection) => wait.set_reason(objection.measured, objection.measure),
@@ -154,7 +155,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             else {
                 break;
             };
-            wait.why = why;
+            wait.why = why.into();
         }
         Ok(())
     }
@@ -237,7 +238,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         };
         Err(StopReason::Failed {
             step,
-            why: format!("{why} ({expired})"),
+            why: text!("{} ({expired})", why),
         })
     }
 
@@ -259,9 +260,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let step = wait.step;
         let why = &wait.why;
         self.wait_reason.clone_from(why);
-        (self.options.report)(
-            wait.event(why.clone() + &self.overdue_note(step).unwrap_or_default()),
-        );
+        (self.options.report)(wait.event(text!(
+            "{}{}",
+            why,
+            self.overdue_note(step).unwrap_or_default()
+        )));
         self.pause(step, pause).await
     }
 
@@ -286,7 +289,7 @@ const TICK: Duration = Duration::from_secs(2);
 pub(super) struct Wait {
     pub(super) step: usize,
     /// The reason, as shown in the progress line.
-    pub(super) why: String,
+    pub(super) why: Text,
     pub(super) timeout: Duration,
     started: Instant,
     progress: Option<Amount>,
@@ -303,7 +306,7 @@ impl Wait {
             .unwrap_or_default();
         Self {
             step,
-            why: why.to_owned(),
+            why: why.into(),
             timeout,
             started: Instant::now(),
             progress: None,
@@ -312,8 +315,8 @@ impl Wait {
 
     /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the
     /// total.
-    pub(super) fn set_reason(&mut self, why: String, measure: Option<Measure>) {
-        self.why = why;
+    pub(super) fn set_reason(&mut self, why: impl Into<Text>, measure: Option<Measure>) {
+        self.why = why.into();
         let before = self.progress.map_or(0, |amount| amount.total);
         self.progress = measure.map(|Measure { remaining, total }| {
             let total = total.unwrap_or(before.max(remaining));
@@ -335,7 +338,7 @@ impl Wait {
     }
 
     /// Builds the progress event for this wait.
-    pub(super) fn event(&self, why: String) -> Event {
+    pub(super) fn event(&self, why: Text) -> Event {
         Event::Waiting {
             step: self.step,
             why,
@@ -357,7 +360,7 @@ impl Wait {
             });
             (options.report)(Event::Waiting {
                 step: self.step,
-                why: activity,
+                why: activity.into(),
                 since: self.elapsed(),
                 timeout: self.timeout,
                 progress,
@@ -369,7 +372,7 @@ impl Wait {
             .unresponsive_server()
             .map(|unresponsive| format!("; {unresponsive}"))
             .unwrap_or_default();
-        (options.report)(self.event(format!("{}{unresponsive}", self.why)));
+        (options.report)(self.event(text!("{}{unresponsive}", self.why)));
     }
 }
 
@@ -392,7 +395,7 @@ mod tests {
     fn wait() -> Wait {
         Wait {
             step: 0,
-            why: String::new(),
+            why: Text::default(),
             timeout: Duration::from_secs(9),
             started: Instant::now(),
             progress: None,

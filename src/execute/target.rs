@@ -2,6 +2,7 @@
 
 use crate::cluster::ClusterError;
 use crate::model::{Measure, Snapshot};
+use crate::phrase::Text;
 use crate::plan::{Effect, RequiredReads};
 
 /// The target of a plan: a cluster, or a simulation in tests.
@@ -63,11 +64,11 @@ pub(super) async fn send_sequentially<T: ExecutionTarget + ?Sized>(
 #[strum(serialize_all = "kebab-case")]
 pub enum SendError {
     /// The request was refused; retrying will not help.
-    Refused(String),
+    Refused(Text),
     /// The effect may have been applied: check, and retry if necessary.
-    OutcomeUnknown(String),
+    OutcomeUnknown(Text),
     /// It cannot be applied yet: retry until the timeout of the step.
-    RetryLater(String),
+    RetryLater(Text),
     /// The final pass of a migration is outdated: continue with its step.
-    CopyOutdated(String),
+    CopyOutdated(Text),
 }

@@ -2,7 +2,7 @@
 //! they are printed only at the end.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 use itertools::Itertools;
 use serde::{Serialize, Serializer};
@@ -11,24 +11,15 @@ use super::{
     ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName,
     RETAINED_LABEL, Uid, VolumeName, WorkloadName,
 };
-use crate::phrase::{command, few, quantity};
+use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
 /// One line for the user to copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     /// Each runs only if the one before has succeeded.
     pub calls: Vec<Call>,
+    /// The flags with which it is serialized.
     pub flags: Flags,
-}
-
-/// The flags of this invocation that a suggested command needs as well, as they are written in a
-/// shell, each with a leading space.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Flags {
-    /// For every call of kubectl.
-    pub connection: String,
-    /// For the calls of this plugin only.
-    pub plugin: String,
 }
 
 /// One call of kubectl.
@@ -180,13 +171,17 @@ impl Command {
     }
 
     /// What it does, in the imperative: for a place where it cannot be shown itself.
-    pub fn action(&self) -> String {
+    pub fn action(&self) -> Text {
         let action = |call: &Call| match call {
-            Call::Read(..) | Call::Exec { .. } => format!("run `{}`", call.line(&self.flags)),
-            Call::Plugin(_, request) => request.action(),
-            Call::Change(_, change) => change.action(),
+            Call::Read(..) | Call::Exec { .. } => text!("run {}", call.line()),
+            Call::Plugin(_, request) => request.action().into(),
+            Call::Change(_, change) => change.action().into(),
         };
-        self.calls.iter().map(action).join(", then ")
+        Text::join(&self.calls.iter().map(action).collect_vec(), ", then ")
+    }
+
+    pub fn line(&self) -> CommandLine {
+        self.calls.iter().map(Call::line).collect()
     }
 }
 
@@ -212,47 +207,42 @@ impl FromIterator<Self> for Command {
     }
 }
 
+#[cfg(test)]
 impl Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.calls
-            .iter()
-            .map(|call| call.line(&self.flags))
-            .format(" && ")
-            .fmt(f)
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.line().render(&self.flags))
     }
 }
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        serializer.serialize_str(&self.line().render(&self.flags))
     }
 }
 
 impl Call {
-    fn line(&self, Flags { connection, plugin }: &Flags) -> String {
+    fn line(&self) -> CommandLine {
         let scope = |namespace: &Namespace| command(" -n {}", &[namespace]);
         match self {
-            Self::Read(verb @ (Verb::Status | Verb::History), rest) => {
-                format!("kubectl {verb} {rest}{connection}{plugin}")
-            }
-            Self::Read(verb, rest) => format!("kubectl {verb} {rest}{connection}"),
+            Self::Read(verb, rest) => CommandLine::new(format!("{verb} {rest}")),
             Self::Exec { target, program } => {
-                format!("kubectl exec {target}{connection} -- {program}")
+                CommandLine::new(format!("exec {target}")).followed_by(&format!("-- {program}"))
             }
-            Self::Plugin(namespace, request) => {
-                format!(
-                    "kubectl stateful {}{}{connection}{plugin}",
-                    request.arguments(),
-                    scope(namespace)
-                )
-            }
+            Self::Plugin(namespace, request) => CommandLine::new(format!(
+                "stateful {}{}",
+                request.arguments(),
+                scope(namespace)
+            )),
             Self::Change(namespace, change) => {
-                let scope = if change.is_namespaced() {
-                    scope(namespace)
-                } else {
-                    String::new()
-                };
-                format!("kubectl {}{scope}{connection}", change.arguments())
+                let mut arguments = change.arguments();
+                if change.is_namespaced() {
+                    arguments += &scope(namespace);
+                }
+                let line = CommandLine::new(arguments);
+                match change.input() {
+                    Some(input) => input.pipe(line),
+                    None => line,
+                }
             }
         }
     }
@@ -341,6 +331,27 @@ impl Request {
 }
 
 impl Change {
+    /// The command that prints the manifest for this change, if it reads one.
+    fn input(&self) -> Option<CommandLine> {
+        let Self::CopyPod {
+            namespace,
+            from,
+            to,
+            ordinal,
+        } = self
+        else {
+            return None;
+        };
+        let rename = command(
+            concat!(
+                r"| sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; ",
+                r#"s/(pod-index:).*/\1 "{}"/'"#
+            ),
+            &[from, to, ordinal],
+        );
+        Some(kubectl("get pod {} -n {} -o yaml", &[from, namespace]).followed_by(&rename))
+    }
+
     fn is_namespaced(&self) -> bool {
         !matches!(
             self,
@@ -374,15 +385,7 @@ impl Change {
                 format!("delete pods -l {}", selector.iter().map(pair).join(","))
             }
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
-            Self::CopyPod {
-                namespace,
-                from,
-                to,
-                ordinal,
-            } => command(
-                r#"get pod {} -n {} -o yaml | sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; s/(pod-index:).*/\1 "{}"/' | kubectl create -f -"#,
-                &[from, namespace, from, to, ordinal],
-            ),
+            Self::CopyPod { .. } => "create -f -".to_owned(),
             Self::LabelPod { pod, labels } => {
                 format!(
                     "label pod {} {} --overwrite",

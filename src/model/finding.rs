@@ -5,6 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::{Code, Command, PodName, Subject, Variant};
+use crate::phrase::{Text, text};
 
 /// A problem of one object, and how to fix it.
 ///
@@ -29,7 +30,7 @@ pub struct Finding {
     /// Events and log lines that may explain it.
     pub quotes: Vec<Quote>,
     /// The consequence, as a fragment; empty if the rest is enough.
-    pub why: String,
+    pub why: Text,
     /// The command to run, if it needs no decision.
     pub next: Option<Command>,
     /// What a person can do, if that needs a decision or manual work.
@@ -100,7 +101,7 @@ impl Finding {
             form: Form::Symptom,
             evidence: None,
             quotes: Vec::new(),
-            why: String::new(),
+            why: Text::default(),
             next: None,
             options: Vec::new(),
             suspect: None,
@@ -147,7 +148,7 @@ impl Finding {
         }
     }
 
-    pub fn why(self, why: impl Into<String>) -> Self {
+    pub fn why(self, why: impl Into<Text>) -> Self {
         Self {
             why: why.into(),
             ..self
@@ -162,7 +163,7 @@ impl Finding {
     }
 
     /// Adds an option.
-    pub fn option(self, action: impl Into<String>, command: impl Into<Option<Command>>) -> Self {
+    pub fn option(self, action: impl Into<Text>, command: impl Into<Option<Command>>) -> Self {
         self.remedy(Remedy::new(action, command))
     }
 
@@ -285,17 +286,18 @@ pub struct FindingRef {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Remedy {
     /// The action with its condition and its price, in the imperative.
-    pub action: String,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub action: Text,
     /// The command for it, if there is one.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub command: Option<Command>,
     /// The action without its remark.
     #[serde(skip)]
-    brief: String,
+    brief: Text,
 }
 
 impl Remedy {
-    pub fn new(action: impl Into<String>, command: impl Into<Option<Command>>) -> Self {
+    pub fn new(action: impl Into<Text>, command: impl Into<Option<Command>>) -> Self {
         let action = action.into();
         Self {
             brief: action.clone(),
@@ -307,14 +309,14 @@ impl Remedy {
     /// Adds what is true only of its command: "its PVCs are kept".
     pub fn remark(self, remark: &str) -> Self {
         Self {
-            action: format!("{}; {remark}", self.action),
+            action: text!("{}; {remark}", self.action),
             ..self
         }
     }
 
     /// The same action with a reason in the place of its command and its remark.
-    pub fn withheld(self, why: &str) -> Self {
-        Self::new(format!("{} ({why})", self.brief), None)
+    pub fn withheld(self, why: &Text) -> Self {
+        Self::new(text!("{} ({})", self.brief, why), None)
     }
 }
 

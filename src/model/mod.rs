@@ -29,7 +29,7 @@ mod workload;
 
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
-pub use command::{Call, Change, Command, Flags, Request, Verb};
+pub use command::{Call, Change, Command, Request, Verb};
 pub use finding::{Finding, FindingRef, Form, Quote, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};

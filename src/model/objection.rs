@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Allow, Known, PodName, Rule};
+use super::{Allow, Command, Known, PodName, Rule};
+use crate::phrase::{Text, ToText, text};
 
 /// Whether an objection was measured, and whether waiting can end it. Each kind refuses a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,14 +35,18 @@ pub struct Objection {
     /// The reason with the measured values.
     #[serde(rename = "why")]
     pub measured: String,
+    /// The end of the reason, where that may have a command. It follows a colon.
+    #[serde(skip)]
+    pub detail: Option<Text>,
     /// What the rule demands in this case.
     #[serde(skip)]
     pub limit: String,
-    /// How to resolve it: a sentence, or a command in backticks.
+    /// How to resolve it.
     #[serde(skip)]
-    pub hint: Option<String>,
+    pub hint: Option<Text>,
     /// The command to run next.
-    pub next: Option<String>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub next: Option<Box<Command>>,
     /// How much is missing, while a step waits.
     #[serde(skip)]
     pub measure: Option<Measure>,
@@ -65,6 +70,7 @@ impl Rule {
             about: None,
             measured,
             limit,
+            detail: None,
             hint: None,
             next: None,
             measure: None,
@@ -104,10 +110,25 @@ impl Objection {
         }
     }
 
-    pub fn hint(self, hint: impl Into<String>) -> Self {
+    pub fn hint(self, hint: impl Into<Text>) -> Self {
         Self {
             hint: Some(hint.into()),
             ..self
+        }
+    }
+
+    pub fn detail(self, detail: impl Into<Text>) -> Self {
+        Self {
+            detail: Some(detail.into()),
+            ..self
+        }
+    }
+
+    /// What was measured, with the detail.
+    pub fn full_reason(&self) -> Text {
+        match &self.detail {
+            Some(detail) => text!("{}: {}", self.measured, detail),
+            None => self.measured.to_text(),
         }
     }
 
@@ -149,12 +170,12 @@ impl Objection {
 }
 
 /// One line for a run that waits or stops.
-impl fmt::Display for Objection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToText for Objection {
+    fn to_text(&self) -> Text {
         if self.is_lasting() && self.rule != Rule::Condition {
-            write!(f, "{} ({})", self.measured, self.limit)
+            text!("{} ({})", self.full_reason(), self.limit)
         } else {
-            f.write_str(&self.measured)
+            self.full_reason()
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::phrase::Text;
+
 /// A progress event. Steps count from 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
@@ -11,7 +13,7 @@ pub enum Event {
     Waiting {
         step: usize,
         /// The condition that is not met yet, and why.
-        why: String,
+        why: Text,
         /// The time since the step started to wait.
         since: Duration,
         /// The timeout.
@@ -29,7 +31,7 @@ pub enum Event {
     Retrying {
         step: usize,
         /// The error.
-        why: String,
+        why: Text,
     },
 }
 

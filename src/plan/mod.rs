@@ -34,6 +34,7 @@ use crate::model::{
     Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName,
     deserialize_name,
 };
+use crate::phrase::Text;
 pub use check::{
     Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo,
     SetHas, VolumeIs,
@@ -380,13 +381,13 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// The notes that matter only after the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cleanup_notes: Vec<String>,
+    pub cleanup_notes: Vec<Text>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub interim_notes: Vec<String>,
+    pub interim_notes: Vec<Text>,
     /// The risks that the user must accept, by typing the word of the last one or by passing
     /// `--yes` with the corresponding flags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

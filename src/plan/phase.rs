@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Check, Plan, Step, Timeout, Undo};
 use crate::model::{PodName, Rule};
+use crate::phrase::Text;
 
 /// Consecutive steps of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,7 +106,7 @@ pub struct UndoRules {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<(Rule, String)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// Whether the phase is reversed before all others, because its reversal shows whether it is
     /// too late for an undo. Reverse order is not enough: a batch starts later steps together with
     /// this phase.

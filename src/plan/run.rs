@@ -8,6 +8,7 @@ use super::{
     UndoRules,
 };
 use crate::model::{PodName, Rule};
+use crate::phrase::Text;
 
 /// How long the roles count as known after a run has paused writes. A manual promotion is unlikely
 /// within this time.
@@ -219,18 +220,16 @@ impl Run {
     }
 
     /// If the run has passed its point of no return, returns the reason why it cannot be undone.
-    pub fn irreversible_reason(&self) -> Option<&str> {
+    pub fn irreversible_reason(&self) -> Option<&Text> {
         self.plan
             .steps()
             .enumerate()
             .find_map(|(at, step)| match &step.undo {
                 Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => {
-                    Some(why.as_str())
+                    Some(why)
                 }
                 // A new member needs the slot or the membership that earlier steps have created.
-                Undo::Impossible { why } if self.has_added_member(at, &step.effect) => {
-                    Some(why.as_str())
-                }
+                Undo::Impossible { why } if self.has_added_member(at, &step.effect) => Some(why),
                 Undo::PointOfNoReturn { .. }
                 | Undo::Reverse(_)
                 | Undo::NotNeeded { .. }

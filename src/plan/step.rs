@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{AppliedWhen, Check, Effect};
+use crate::phrase::Text;
 
 /// One change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,14 +95,14 @@ pub enum Undo {
     /// Nothing needs to be undone.
     NotNeeded { why: String },
     /// It cannot be undone, but earlier steps can.
-    Impossible { why: String },
+    Impossible { why: Text },
     /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by`
     /// reverts a partial application.
     PointOfNoReturn {
         /// The step that reverts it.
         by: Box<Reversal>,
         /// The reason, and what to do instead.
-        why: String,
+        why: Text,
     },
 }
 

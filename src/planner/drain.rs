@@ -25,7 +25,7 @@ use crate::model::{
     Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role,
     Rule, SyncState,
 };
-use crate::phrase::{count, kubectl, list};
+use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo,
     Step, Timeout, Undo, When,
@@ -188,16 +188,16 @@ fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objec
         }
         Some((&row.pod, other))
     })?;
-    let command = kubectl(
-        "uncordon {} && kubectl stateful status -n {} --wait",
-        &[&other, situation.namespace()],
-    );
+    let command = kubectl("uncordon {}", &[&other]).and(kubectl(
+        "stateful status -n {} --wait",
+        &[situation.namespace()],
+    ));
     let objection =
         Rule::Condition.permanent(format!("{member} is down while {other} is cordoned"));
     Some(
         objection
             .limit("the database cannot do without both nodes")
-            .hint(format!("when {other} is back: `{command}`")),
+            .hint(text!("when {other} is back: {}", command)),
     )
 }
 
@@ -344,10 +344,7 @@ fn check_departure(
     match way {
         Way::Stopped if request.for_good => {
             let measured = format!("{pod} is down, and its volume is on {node}");
-            let hint = format!(
-                "`{}` shows how to start it",
-                situation.command("status", "")
-            );
+            let hint = text!("{} shows how to start it", situation.command("status", ""));
             vec![
                 Rule::NotReady
                     .permanent(measured)
@@ -357,7 +354,7 @@ fn check_departure(
         }
         Way::Stopped | Way::Migrate => Vec::new(),
         Way::Stop | Way::Move if !situation.node(node).is_some_and(Node::is_ready) => {
-            let hint = format!("`{}` shows what to do", situation.command("status", ""));
+            let hint = text!("{} shows what to do", situation.command("status", ""));
             let objection = Rule::Node.permanent(format!("node/{node} is NotReady"));
             vec![
                 objection
@@ -462,8 +459,8 @@ fn check_together(
             count(pdb.disruptions_allowed, "disruption")
         ))
     });
-    let hint = format!(
-        "first move it to another node: `{}`",
+    let hint = text!(
+        "first move it to another node: {}",
         migrate_command(situation, &row.pod)
     );
     let together = |objection: Objection| {
@@ -483,7 +480,7 @@ fn check_together(
     shortages.chain(of_pdbs).map(together).collect()
 }
 
-fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> String {
+fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> CommandLine {
     kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()])
 }
 

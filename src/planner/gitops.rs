@@ -3,10 +3,11 @@
 use super::Situation;
 use crate::analyze::gitops_owner;
 use crate::model::{Code, Finding, Objection, Rule, Service};
+use crate::phrase::{Text, text};
 
 /// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and
 /// autoscalers.
-pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
+pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<Text> {
     let from = situation.workload.replicas;
     let owner = situation
         .database
@@ -22,7 +23,7 @@ pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
             " with the next upgrade"
         };
         let direction = if from > to { "up" } else { "down" };
-        format!(
+        text!(
             "{} scales it {direction} to {from} again{when}, unless {source} is changed to {to}",
             owner.title
         )
@@ -34,7 +35,7 @@ pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
         .filter(|finding| finding.code == Code::AutoscalerPresent);
     owner
         .into_iter()
-        .chain(scalers.map(Finding::message))
+        .chain(scalers.map(Finding::message).map(Text::from))
         .collect()
 }
 

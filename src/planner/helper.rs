@@ -48,7 +48,7 @@ pub(super) fn steps(
     let name = helper_pod_name(member);
     let delete = delete_step(member, volumes.fenced());
     let undo = match volumes {
-        HelperVolumes::Fenced(_) => Undo::Impossible { why },
+        HelperVolumes::Fenced(_) => Undo::Impossible { why: why.into() },
         HelperVolumes::Replacements | HelperVolumes::First => Undo::by(
             delete.effect.clone(),
             delete.applied_when.clone(),

@@ -2,8 +2,8 @@
 
 use super::Situation;
 use crate::analyze::facts::Rollout;
-use crate::model::{Code, Objection, ObjectionKind, Resource, Rule};
-use crate::phrase::kubectl;
+use crate::model::{Code, Command, Objection, ObjectionKind, Resource, Rule};
+use crate::phrase::{kubectl, text};
 use crate::plan::Confirmation;
 
 pub(super) fn check_not_deleting(situation: &Situation<'_>) -> Option<Objection> {
@@ -46,9 +46,9 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
             Rule::Autoscaler
                 .permanent(finding.message())
                 .limit(rule)
-                .hint(format!(
-                    "pause it first: `{}`",
-                    finding.next.as_ref().map_or_else(edit, ToString::to_string)
+                .hint(text!(
+                    "pause it first: {}",
+                    finding.next.as_ref().map_or_else(edit, Command::line)
                 ))
         })
         .collect()

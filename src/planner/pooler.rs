@@ -17,6 +17,7 @@ use super::Situation;
 use crate::analyze::facts::poolers::{PoolWay, Pooler, RoutedPool, name, poolers};
 use crate::engines::pgbouncer::{self, PATIENCE_SECONDS, Pool};
 use crate::model::{Objection, PodName, Rule};
+use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Operation, Outage, Phase, Plan, PodIs, Process,
     Step, Timeout, Undo, UndoRules,
@@ -182,10 +183,10 @@ impl<'p, 'a> Pause<'p, 'a> {
         )
     }
 
-    fn notes(&self, seconds: u64) -> Vec<String> {
+    fn notes(&self, seconds: u64) -> Vec<Text> {
         let mut notes = Vec::new();
         if !self.held.is_empty() {
-            notes.push(format!(
+            notes.push(text!(
                 "clients of PgBouncer wait, and get no error, unless a transaction is open for \
                  more than {PATIENCE_SECONDS} s; the pause ends by itself after {seconds} s"
             ));
@@ -197,7 +198,7 @@ impl<'p, 'a> Pause<'p, 'a> {
             .map(|(pooler, why)| (why, pooler.pod.meta.name.as_str()))
             .into_group_map();
         let unheld = groups.into_iter().sorted().map(|(why, pods)| {
-            format!(
+            text!(
                 "{} is not paused, because {why}: open transactions fail, and new ones may fail or \
                  wait for up to server_login_retry (15 s by default)",
                 name(&pods)
@@ -209,7 +210,7 @@ impl<'p, 'a> Pause<'p, 'a> {
             .map(|pooler| pooler.pod.meta.name.as_str())
             .collect();
         if !pods.is_empty() {
-            notes.push(format!(
+            notes.push(text!(
                 "{} has other clients too, so those of a database that gets its first one \
                  meanwhile may fail",
                 name(&pods)

@@ -12,6 +12,7 @@ use crate::model::{
     NodeName, Objection, ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
     Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
+use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, Step, WorkloadRef};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
@@ -250,8 +251,8 @@ impl<'a> Situation<'a> {
     }
 
     /// The note of every plan that restarts a member.
-    pub fn restart_note(&self) -> Option<String> {
-        self.engine.restart.note.map(str::to_owned)
+    pub fn restart_note(&self) -> Option<Text> {
+        self.engine.restart.note.map(Text::from)
     }
 
     /// The namespace of the database.
@@ -280,18 +281,18 @@ impl<'a> Situation<'a> {
 
     /// A command of this program for the database, with its namespace. Each of `flags` has a
     /// leading space.
-    pub(super) fn command(&self, subcommand: &str, flags: &str) -> String {
+    pub(super) fn command(&self, subcommand: &str, flags: &str) -> CommandLine {
         let name = self.workload.database_name();
         let namespace = &self.workload.meta.namespace;
-        crate::phrase::kubectl(
+        kubectl(
             &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
             &[&name, namespace],
         )
     }
 
     /// The command that deletes the old volumes of the StatefulSet.
-    pub(super) fn cleanup_command(&self) -> String {
-        crate::phrase::kubectl(
+    pub(super) fn cleanup_command(&self) -> CommandLine {
+        kubectl(
             "stateful cleanup {} -n {}",
             &[&self.workload.meta.name, self.namespace()],
         )

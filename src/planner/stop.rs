@@ -5,6 +5,7 @@ use super::Situation;
 use super::promote::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{Code, Objection, Overrides, PodName, Role, Rule};
+use crate::phrase::{Text, kubectl, text};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
 
@@ -112,12 +113,12 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
 }
 
 /// What the primary lacks while its only replica is down.
-pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<Text> {
     let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
     if !is_replica || !has_one_replica(situation) {
         return None;
     }
-    Some(format!("the primary has no replica while {member} is down"))
+    Some(text!("the primary has no replica while {member} is down"))
 }
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.
@@ -140,23 +141,25 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
         _ => NEEDS_OTHERS,
     };
     let hint = match objection.rule {
-        Rule::Clusters => Some(
-            "if a new template has split a member off: save its writes, run `kubectl rollout \
-             undo`, and delete only its pod",
-        ),
+        Rule::Clusters => Some(text!(
+            "if a new template has split a member off: save its writes, run {}, and delete only \
+             its pod",
+            kubectl("rollout undo", &[])
+        )),
         Rule::TwoPrimaries => Some(
             "save the writes of the wrong primary, and make it a replica first (standby.signal; \
-             `replicaof` in its configuration)",
+             `replicaof` in its configuration)"
+                .into(),
         ),
-        Rule::LowerOrdinals => Some("repair the members from the lowest ordinal"),
-        Rule::FormerPrimary => Some("override only if it was a replica when it went down"),
+        Rule::LowerOrdinals => Some("repair the members from the lowest ordinal".into()),
+        Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
         _ => None,
     };
     let measured = format!("{}: {}", row.pod, objection.measured);
     Objection {
         measured,
         about: None,
-        hint: hint.map(str::to_owned),
+        hint,
         ..objection
     }
     .limit(limit)
@@ -199,7 +202,7 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
     let objection = match finding {
         Some(finding) => Rule::EmptyPrimary
             .permanent(finding.message())
-            .limit(&finding.why),
+            .limit(finding.why.without_flags()),
         // The settings of a running server do not show which file its next start reads.
         None if matches!(role, Some(Role::Primary | Role::Peer)) => {
             check_restart(situation, member)?
@@ -215,8 +218,8 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
 pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let risk =
         situation.with_answers(|answers| (situation.engine.restart.risk)(answers, member))?;
-    Some(Rule::EmptyPrimary.permanent(risk).hint(format!(
-        "run a failover first: `{}`",
+    Some(Rule::EmptyPrimary.permanent(risk).hint(text!(
+        "run a failover first: {}",
         situation.command("promote", " --failover")
     )))
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Check, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress, RelocatedClaim,
     ResizeEffect, RolesHave, Run, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules,
@@ -43,9 +43,9 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             Progress::Done => When::Always,
         };
         if let Undo::Impossible { why } = &step.undo {
-            notes.push(format!("{} cannot be undone: {why}", step.effect));
+            notes.push(text!("{} cannot be undone: {}", step.effect, why));
             if let (Some(note), When::Always) = (&rules.barrier, when) {
-                notes.push(note.clone());
+                notes.push(note.clone().into());
                 break;
             }
         }
@@ -174,8 +174,9 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         "stateful rebuild {} -n {}",
         &[candidate, &run.plan.workload.namespace],
     );
-    let notes = vec![format!(
-        "{candidate} stays fenced, and its volume is kept; afterwards run `{rebuild}`"
+    let notes = vec![text!(
+        "{candidate} stays fenced, and its volume is kept; afterwards run {}",
+        rebuild
     )];
     let plan = run.plan.sibling(
         id,
@@ -391,7 +392,7 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
             } else {
                 ""
             };
-            refuse(past).hint(format!("{when}switch back with `{command}`"))
+            refuse(past).hint(text!("{when}switch back with {}", command))
         } else if let (Goal::Exchange { primary, .. }, true) = (&run.plan.goal, has_way_back) {
             refuse(past).hint(format!(
                 "to start {primary} with its old volumes, without what it has written since, pass \
@@ -408,14 +409,14 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
                 "stateful promote {} --to {} -n {}",
                 &[&set.name, candidate, &set.namespace],
             );
-            refuse(past).hint(format!("`{command}` exchanges the volumes again"))
+            refuse(past).hint(text!("{} exchanges the volumes again", command))
         } else {
             let hint = can_return.then(|| {
-                "to start it with its older data on its old node, pass --volume old".to_owned()
+                "to start it with its older data on its old node, pass --volume old".into()
             });
             Objection {
                 hint,
-                ..refuse(format!("{past}: {why}"))
+                ..refuse(past).detail(why)
             }
         },
     )
@@ -442,6 +443,10 @@ pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
         });
     let is_futile = undo.phases.is_empty() && !undo.notes.is_empty();
     risks
-        .chain(is_futile.then(|| Rule::Irreversible.permanent(undo.notes.join("; "))))
+        .chain(
+            is_futile.then(|| {
+                Rule::Irreversible.permanent(Text::join(&undo.notes, "; ").without_flags())
+            }),
+        )
         .collect()
 }

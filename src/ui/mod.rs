@@ -22,7 +22,8 @@ pub use log::start_debug_log;
 pub use progress::Progress;
 pub use redraw::Redraw;
 
-use crate::view::{CommandFlags, Screen, style, text};
+use crate::phrase::{Flags, Text, ToText};
+use crate::view::{Screen, style, text};
 use size::Size;
 
 /// Which messages are shown besides the result.
@@ -66,7 +67,7 @@ pub struct Ui {
     colour: bool,
     unicode: bool,
     verbosity: Verbosity,
-    flags: CommandFlags,
+    flags: Flags,
     /// They are hidden while anything else is written.
     progress_lines: indicatif::MultiProgress,
 }
@@ -90,7 +91,7 @@ impl Ui {
             colour: out_colour != anstream::ColorChoice::Never,
             unicode: size::supports_unicode(|name| std::env::var(name).ok()),
             verbosity: settings.verbosity,
-            flags: CommandFlags::default(),
+            flags: Flags::default(),
             progress_lines: progress::lines(),
         }
     }
@@ -118,18 +119,18 @@ impl Ui {
             colour: screen.colour,
             unicode: screen.unicode,
             verbosity,
-            flags: CommandFlags::default(),
+            flags: screen.flags,
             progress_lines: progress::lines(),
         }
     }
 
     /// Adds these flags to the commands in messages.
-    pub fn with_flags(self, flags: CommandFlags) -> Self {
+    pub fn with_flags(self, flags: Flags) -> Self {
         Self { flags, ..self }
     }
 
     /// The flags for suggested commands.
-    pub fn flags(&self) -> &CommandFlags {
+    pub fn flags(&self) -> &Flags {
         &self.flags
     }
 
@@ -141,6 +142,7 @@ impl Ui {
             height,
             colour: self.colour,
             unicode: self.unicode,
+            flags: self.flags.clone(),
         }
     }
 
@@ -157,6 +159,7 @@ impl Ui {
             height,
             colour: true,
             unicode: self.unicode,
+            flags: self.flags.clone(),
         }
     }
 
@@ -186,33 +189,37 @@ impl Ui {
     }
 
     /// Shows a status message.
-    pub fn status(&self, message: &str) {
+    pub fn status(&self, message: &(impl ToText + ?Sized)) {
         if self.verbosity != Verbosity::Quiet {
-            self.write_message("", Style::new(), message);
+            self.write_message("", Style::new(), &message.to_text());
         }
     }
 
     /// Shows a message for troubleshooting (`-v`).
-    pub fn detail(&self, message: &str) {
+    pub fn detail(&self, message: &(impl ToText + ?Sized)) {
         if self.verbosity == Verbosity::Verbose {
-            self.write_message("", Style::new().dimmed(), message);
+            self.write_message("", Style::new().dimmed(), &message.to_text());
         }
     }
 
     /// Shows a warning.
-    pub fn warn(&self, message: &str) {
-        self.write_message("warning: ", style::WARNING.bold(), message);
+    pub fn warn(&self, message: &(impl ToText + ?Sized)) {
+        self.write_message("warning: ", style::WARNING.bold(), &message.to_text());
     }
 
     /// Shows an error.
-    pub fn error(&self, message: &str) {
-        self.write_message("error: ", AnsiColor::Red.on_default().bold(), message);
+    pub fn error(&self, message: &(impl ToText + ?Sized)) {
+        self.write_message(
+            "error: ",
+            AnsiColor::Red.on_default().bold(),
+            &message.to_text(),
+        );
     }
 
     /// Shows what to do next.
-    pub fn hint(&self, message: &str) {
+    pub fn hint(&self, message: &(impl ToText + ?Sized)) {
         if self.verbosity != Verbosity::Quiet {
-            self.write_message("hint: ", style::COMMAND.bold(), message);
+            self.write_message("hint: ", style::COMMAND.bold(), &message.to_text());
         }
     }
 
@@ -220,8 +227,10 @@ impl Ui {
     pub fn print_stderr(&self, preformatted: &str) {
         let mut err = lock(&self.err);
         // An error of standard error cannot be reported anywhere.
-        let text = self.flags.add_to_text(preformatted);
-        let _ = self.without_progress(|| err.write_all(text.as_bytes()).and_then(|()| err.flush()));
+        let _ = self.without_progress(|| {
+            err.write_all(preformatted.as_bytes())
+                .and_then(|()| err.flush())
+        });
     }
 
     fn without_progress<T>(&self, write: impl FnOnce() -> T) -> T {
@@ -253,9 +262,10 @@ impl Ui {
 
     /// Writes one paragraph. Messages quote other users and servers, so they have no line breaks of
     /// their own, and continuation lines are indented: quoted text cannot pose as another message.
-    fn write_message(&self, prefix: &str, style: Style, message: &str) {
+    fn write_message(&self, prefix: &str, style: Style, message: &Text) {
         let width = self.stderr_screen().width.unwrap_or(usize::MAX);
-        let message = self.flags.add_to_text(&text::clean(message));
+        let message = message.render(&self.flags);
+        let message = text::clean(&message);
         let body = message.trim_start();
         let indent = message.len() - body.len();
         let hanging = indent + 2;

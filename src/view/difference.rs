@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::model::Accepted;
+use crate::phrase::Flags;
 use crate::plan::{Check, Goal, Plan, Step, Undo};
 
 /// How an element of a plan changed.
@@ -38,7 +39,7 @@ impl Difference {
 
 /// Lists the differences between two plans for the same StatefulSet: replicas first, then objects,
 /// steps and notes.
-pub(super) fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
+pub(super) fn differences(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Difference> {
     let mut found = Vec::new();
     found.extend(diff_goal(&before.goal, &now.goal));
     if before.engine != now.engine {
@@ -54,7 +55,7 @@ pub(super) fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
             .map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))),
     );
     found.extend(diff_steps(before, now, replaced.is_empty()));
-    found.extend(diff_notes(before, now));
+    found.extend(diff_notes(before, now, flags));
     let is_new = |one: &&Accepted| {
         before
             .accepted
@@ -216,14 +217,15 @@ fn describe_undo(step: &Step) -> String {
         Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => {
             reversal.effect.to_string()
         }
-        Undo::NotNeeded { why } | Undo::Impossible { why } => format!("none ({why})"),
+        Undo::NotNeeded { why } => format!("none ({why})"),
+        Undo::Impossible { why } => format!("none ({})", why.without_flags()),
     }
 }
 
-fn diff_notes(before: &Plan, now: &Plan) -> Vec<Difference> {
+fn diff_notes(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Difference> {
     let missing = |kind, from: &Plan, other: &Plan| {
         let only = from.notes.iter().filter(|note| !other.notes.contains(note));
-        only.map(|note| Difference::new(kind, note.clone()))
+        only.map(|note| Difference::new(kind, note.render(flags)))
             .collect::<Vec<_>>()
     };
     [
@@ -291,14 +293,17 @@ mod tests {
             absent: Vec::new(),
             part_of: None,
             claims: Vec::new(),
-            notes: notes.iter().map(|note| (*note).to_owned()).collect(),
+            notes: notes.iter().map(|note| (*note).into()).collect(),
             phases: vec![crate::plan::Phase::of(steps)],
         }
     }
 
     fn describe_differences(before: &Plan, now: &Plan) -> Vec<String> {
         let describe = |one: &Difference| format!("{:?}: {}", one.kind, one.description);
-        differences(before, now).iter().map(describe).collect()
+        differences(before, now, &Flags::NONE)
+            .iter()
+            .map(describe)
+            .collect()
     }
 
     #[test]

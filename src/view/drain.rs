@@ -9,13 +9,13 @@ use super::style::{HEADLINE, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Screen, refusal};
 use crate::model::{Namespace, NodeName};
-use crate::phrase::{count, kubectl};
+use crate::phrase::{Flags, count, kubectl};
 use crate::plan::{Goal, Plan};
 use crate::planner::Refusal;
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
 /// The databases that have members on a node.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outline {
     pub node: NodeName,
@@ -26,7 +26,7 @@ pub struct Outline {
 }
 
 /// One database of an [`Outline`].
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Database {
     pub namespace: Namespace,
     pub name: String,
@@ -126,7 +126,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
                 .map(|one| format!("\n{}", plan::plan(one, detail, screen))),
         );
     }
-    let notes = notes(outline);
+    let notes = notes(outline, &screen.flags);
     if !notes.is_empty() {
         out.push('\n');
     }
@@ -136,7 +136,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     out
 }
 
-fn notes(outline: &Outline) -> Vec<String> {
+fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     let node = &outline.node;
     let leaving = || {
         outline
@@ -179,7 +179,8 @@ fn notes(outline: &Outline) -> Vec<String> {
     let risks = outline
         .plans()
         .filter(|plan| !plan.confirmations.is_empty())
-        .flat_map(|plan| plan.notes.clone());
+        .flat_map(|plan| &plan.notes)
+        .map(|note| note.render(flags));
     let unverified = outline
         .plans()
         .filter(|plan| plan.unverified)
@@ -259,17 +260,15 @@ pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
         "other pods",
         kubectl("drain {} --ignore-daemonsets", &[node]),
     );
-    let wait = format!(
-        "{} && kubectl stateful status {scope} --wait",
-        kubectl("uncordon {}", &[node])
-    );
+    let status = kubectl(&format!("stateful status {scope} --wait"), &[]);
+    let wait = kubectl("uncordon {}", &[node]).and(status);
     let lines = [
         Some(others),
         (!outline.for_good).then_some(("afterwards", wait)),
     ];
     let mut out = String::new();
     for (label, line) in lines.into_iter().flatten() {
-        labelled_command(&mut out, label, &line, screen);
+        labelled_command(&mut out, label, &line.render(&screen.flags), screen);
     }
     out
 }

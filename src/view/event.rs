@@ -1,11 +1,11 @@
 //! Progress of an execution, as one line.
 
-use crate::phrase;
+use crate::phrase::{self, Flags};
 use crate::plan::{Event, Goal, Plan, When};
 
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s (timeout 6m): pod/db-2 is
 /// terminating`. Only steps that were shown are `numbered`.
-pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
+pub fn line(event: &Event, plan: &Plan, numbered: bool, flags: &Flags) -> String {
     let step = |at: usize| {
         let effect = plan
             .step(at)
@@ -30,13 +30,19 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
                 phrase::duration(since.as_secs()),
                 phrase::duration(timeout.as_secs()),
             );
-            format!("{}, {since} (timeout {timeout}): {why}", step(*at))
+            format!(
+                "{}, {since} (timeout {timeout}): {}",
+                step(*at),
+                why.render(flags)
+            )
         }
         Event::Done { step: at, took } => {
             let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
             format!("{}: done in {}", step(*at), phrase::delay(took))
         }
-        Event::Retrying { step: at, why } => format!("{}: retrying: {why}", step(*at)),
+        Event::Retrying { step: at, why } => {
+            format!("{}: retrying: {}", step(*at), why.render(flags))
+        }
     }
 }
 

@@ -1,147 +1,112 @@
-//! The flags of this invocation that a suggested command needs as well. Without `--context`, it
-//! would change another cluster.
+//! The flags of suggested commands in JSON and YAML. A screen renders each command as it draws it,
+//! but `Serialize` cannot be given the flags, so they are added beforehand.
 
+use super::{drain, restart};
 use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
-use crate::model::{Command, Flags, Namespace};
+use crate::model::Command;
+use crate::phrase::{Flags, Text};
+use crate::plan::{Plan, Step, Undo};
 
-/// Adds the flags to commands.
-#[derive(Clone, Debug, Default)]
-pub struct CommandFlags(Flags);
+/// A document with suggested commands, or a part of one.
+pub trait AddFlags {
+    /// Adds the flags to all its commands. The result is for printing, not for a journal.
+    fn add_flags(&mut self, flags: &Flags);
+}
 
-impl CommandFlags {
-    /// Takes the connection flags that were given, with their values.
-    pub fn new<'a>(
-        connection: impl Iterator<Item = (&'a str, &'a str)>,
-        journal_namespace: Option<&Namespace>,
-    ) -> Self {
-        let words = connection.flat_map(|(flag, value)| [format!(" {flag} "), quote(value)]);
-        let plugin = journal_namespace
-            .map(|name| format!(" --journal-namespace {name}"))
-            .unwrap_or_default();
-        Self(Flags {
-            connection: words.collect(),
-            plugin,
-        })
+impl AddFlags for Text {
+    fn add_flags(&mut self, flags: &Flags) {
+        *self = self.render(flags).into();
     }
+}
 
-    /// Adds them to a command of kubectl, or to each of several. Other text is returned unchanged,
-    /// and so is the mere name of a subcommand: `kubectl apply`.
-    pub fn add_to_command(&self, command: &str) -> String {
-        for operator in ["&&", "|"] {
-            if let Some((first, rest)) = command.split_once(&format!(" {operator} kubectl ")) {
-                return format!(
-                    "{} {operator} {}",
-                    self.add_to_command(first),
-                    self.add_to_command(&format!("kubectl {rest}"))
-                );
-            }
-        }
-        let Some((verb, _)) = command
-            .strip_prefix("kubectl ")
-            .and_then(|rest| rest.split_once(' '))
-        else {
-            return command.to_owned();
-        };
-        let plugin = if verb == "stateful" {
-            &self.0.plugin
-        } else {
-            ""
-        };
-        let (own, remote) = command.split_at(
-            command
-                .find(" -- ")
-                .or_else(|| command.find(" > "))
-                .unwrap_or(command.len()),
-        );
-        if verb == "config" {
-            command.to_owned()
-        } else {
-            format!("{own}{}{plugin}{remote}", self.0.connection)
+impl AddFlags for Command {
+    fn add_flags(&mut self, flags: &Flags) {
+        self.flags = flags.clone();
+    }
+}
+
+impl<T: AddFlags> AddFlags for Option<T> {
+    fn add_flags(&mut self, flags: &Flags) {
+        if let Some(part) = self {
+            part.add_flags(flags);
         }
     }
+}
 
-    /// Adds them to all commands in a report.
-    pub fn add_to_report(&self, report: &mut Report) {
-        let add = |command: &mut Option<Command>| {
-            if let Some(command) = command {
-                command.flags = self.0.clone();
-            }
-        };
-        for finding in &mut report.findings {
-            finding.why = self.add_to_text(&finding.why);
-            add(&mut finding.next);
+impl<T: AddFlags> AddFlags for Box<T> {
+    fn add_flags(&mut self, flags: &Flags) {
+        self.as_mut().add_flags(flags);
+    }
+}
+
+impl<T: AddFlags> AddFlags for Vec<T> {
+    fn add_flags(&mut self, flags: &Flags) {
+        for part in self {
+            part.add_flags(flags);
+        }
+    }
+}
+
+impl AddFlags for Report {
+    fn add_flags(&mut self, flags: &Flags) {
+        if let Some(owner) = &mut self.head.owner {
+            owner.switch.add_flags(flags);
+        }
+        for finding in &mut self.findings {
+            finding.why.add_flags(flags);
+            finding.next.add_flags(flags);
             for option in &mut finding.options {
-                option.action = self.add_to_text(&option.action);
-                add(&mut option.command);
+                option.action.add_flags(flags);
+                option.command.add_flags(flags);
             }
         }
-        for row in &mut report.rows {
+        for row in &mut self.rows {
             if let Safe::No(blockers) = &mut row.safe {
                 for blocker in blockers {
-                    blocker.next = blocker
-                        .next
-                        .as_deref()
-                        .map(|command| self.add_to_command(command));
+                    blocker.next.add_flags(flags);
                 }
             }
         }
     }
+}
 
-    /// Adds them to the commands in backticks.
-    pub fn add_to_text(&self, text: &str) -> String {
-        let parts: Vec<String> = text
-            .split('`')
-            .enumerate()
-            .map(|(at, part)| {
-                if at == 0 {
-                    part.to_owned()
-                } else {
-                    self.add_to_command(part)
-                }
-            })
-            .collect();
-        parts.join("`")
+impl AddFlags for Plan {
+    fn add_flags(&mut self, flags: &Flags) {
+        self.notes.add_flags(flags);
+        self.cleanup_notes.add_flags(flags);
+        self.interim_notes.add_flags(flags);
+        for phase in &mut self.phases {
+            phase.steps.add_flags(flags);
+            phase.undo.notes.add_flags(flags);
+            phase.undo.way_back.add_flags(flags);
+            phase.undo.finally.add_flags(flags);
+        }
     }
 }
 
-fn quote(value: &str) -> String {
-    if !value.is_empty()
-        && value
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-._:/@".contains(c))
-    {
-        value.to_owned()
-    } else {
-        format!("'{}'", value.replace('\'', r"'\''"))
+impl AddFlags for Step {
+    fn add_flags(&mut self, flags: &Flags) {
+        match &mut self.undo {
+            Undo::Impossible { why } | Undo::PointOfNoReturn { why, .. } => why.add_flags(flags),
+            Undo::Reverse(_) | Undo::NotNeeded { .. } => {}
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn flags_are_quoted_and_added_before_the_command_of_a_container() {
-        let flags = CommandFlags::new(
-            [("--context", "it's prod")].into_iter(),
-            Some(&"ops".into()),
-        );
-        assert_eq!(
-            flags.add_to_text(
-                "run `kubectl exec db-0 -- ls`, not `kubectl apply`; then `kubectl stateful resume \
-                 db`"
-            ),
-            r"run `kubectl exec db-0 --context 'it'\''s prod' -- ls`, not `kubectl apply`; then `kubectl stateful resume db --context 'it'\''s prod' --journal-namespace ops`"
-        );
+impl AddFlags for restart::Outline {
+    fn add_flags(&mut self, flags: &Flags) {
+        self.notes.add_flags(flags);
+        for action in &mut self.actions {
+            action.plan.add_flags(flags);
+        }
     }
+}
 
-    #[test]
-    fn each_of_several_commands_gets_the_context() {
-        let flags = CommandFlags::new([("--context", "prod")].into_iter(), None);
-        assert_eq!(
-            flags.add_to_command("kubectl taint nodes a k- && kubectl taint nodes b k-"),
-            "kubectl taint nodes a k- --context prod && kubectl taint nodes b k- --context prod"
-        );
+impl AddFlags for drain::Outline {
+    fn add_flags(&mut self, flags: &Flags) {
+        for database in &mut self.databases {
+            database.plans.add_flags(flags);
+        }
     }
 }

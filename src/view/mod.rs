@@ -31,10 +31,12 @@ pub(crate) mod style;
 mod table;
 pub mod text;
 
-pub use flags::CommandFlags;
+pub use flags::AddFlags;
+
+use crate::phrase::Flags;
 
 /// The output that a text is made for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Screen {
     /// Columns of the terminal; `None` without a terminal: then nothing is cut or wrapped.
     pub width: Option<usize>,
@@ -44,6 +46,8 @@ pub struct Screen {
     pub colour: bool,
     /// Whether to use characters beyond ASCII.
     pub unicode: bool,
+    /// The flags that suggested commands are shown with.
+    pub flags: Flags,
 }
 
 impl Screen {
@@ -53,6 +57,7 @@ impl Screen {
         height: None,
         colour: false,
         unicode: true,
+        flags: Flags::NONE,
     };
 }
 

@@ -197,10 +197,14 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
         )
     });
     lines.extend(named.find_map(|(step, number)| match &step.undo {
-        Undo::PointOfNoReturn { why, .. } => {
-            Some(("no undo", format!("after step {number}; {why}")))
-        }
-        Undo::Impossible { why } => Some(("no undo", format!("of step {number}: {why}"))),
+        Undo::PointOfNoReturn { why, .. } => Some((
+            "no undo",
+            format!("after step {number}; {}", why.render(&screen.flags)),
+        )),
+        Undo::Impossible { why } => Some((
+            "no undo",
+            format!("of step {number}: {}", why.render(&screen.flags)),
+        )),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
     }));
     lines.extend(

@@ -7,7 +7,7 @@ use super::paragraph::{Paragraph, labelled_command};
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
 use crate::model::{Command, Request};
-use crate::phrase;
+use crate::phrase::{self, Text, ToText, text};
 use crate::plan::{AbsentMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
 
 /// Columns before the text of a step.
@@ -44,11 +44,11 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     .write(&mut out, screen);
     if detail == Detail::Effect && screen.height.is_some() {
         phases::write_phases(&mut out, plan, screen);
-        for body in plan.notes.iter().chain(&plan.interim_notes) {
+        for note in plan.notes.iter().chain(&plan.interim_notes) {
             Paragraph {
                 prefix: "  - ",
                 prefix_style: DIM,
-                body,
+                body: &note.render(&screen.flags),
                 body_style: PLAIN,
                 indent: 4,
             }
@@ -63,7 +63,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             height: screen
                 .height
                 .map(|height| height.saturating_sub(rows_around)),
-            ..*screen
+            ..screen.clone()
         };
         return join_with_hint(
             out,
@@ -221,7 +221,8 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
             .into_iter()
             .chain([(gone, Request::Rebuild(pod.clone()))])
         {
-            let command = format!("`{}`", Command::plugin(&set.namespace, request));
+            let command = Command::plugin(&set.namespace, request).line();
+            let command = command.to_text().render(&screen.flags);
             labelled_command(&mut out, &format!("{condition:width$}"), &command, screen);
         }
     }
@@ -239,7 +240,7 @@ fn downtime_markers(plan: &Plan) -> (String, String) {
 /// Writes the differences between two plans, a line each.
 pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
     let mut out = String::new();
-    for difference in differences(before, now) {
+    for difference in differences(before, now, &screen.flags) {
         let (prefix, style) = match difference.kind {
             ChangeKind::Changed => ("  changed  ", WARNING),
             ChangeKind::New => ("  new      ", GOOD),
@@ -462,7 +463,7 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
     let lines = [
         ("requires   ", describe(&step.requires)),
         end,
-        ("undo       ", undo(&step.undo)),
+        ("undo       ", undo(&step.undo).render(&screen.flags)),
     ];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
@@ -504,25 +505,29 @@ fn effect_result(step: &Step) -> Option<String> {
     Some(format!("the command succeeds in {}", pod.name))
 }
 
-fn undo(undo: &Undo) -> String {
+fn undo(undo: &Undo) -> Text {
     match undo {
-        Undo::Reverse(reversal) => reversal.effect.to_string(),
-        Undo::NotNeeded { why } => format!("not needed: {why}"),
-        Undo::Impossible { why } => format!("not possible: {why}"),
+        Undo::Reverse(reversal) => reversal.effect.to_string().into(),
+        Undo::NotNeeded { why } => text!("not needed: {why}"),
+        Undo::Impossible { why } => text!("not possible: {}", why),
         Undo::PointOfNoReturn { by, why } => {
-            format!("before this step is done: {}; afterwards: {why}", by.effect)
+            text!(
+                "before this step is done: {}; afterwards: {}",
+                by.effect,
+                why
+            )
         }
     }
 }
 
 /// Writes the notes of a plan.
-pub fn notes(notes: &[String], screen: &Screen) -> String {
+pub fn notes(notes: &[impl ToText], screen: &Screen) -> String {
     let mut out = String::new();
     for note in notes {
         Paragraph {
             prefix: "  ",
             prefix_style: PLAIN,
-            body: note,
+            body: &note.to_text().render(&screen.flags),
             body_style: PLAIN,
             indent: 4,
         }

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::json;
 use crate::model::{Namespace, PodName, Rule, WorkloadName};
+use crate::phrase::Flags;
 use crate::plan::{Event, Goal, Plan};
 
 /// One line of a change with `-o json`.
@@ -189,7 +190,7 @@ pub struct Reason {
 
 impl Record {
     /// Describes the progress of a run.
-    pub fn of(event: &Event, plan: &Plan) -> Self {
+    pub fn of(event: &Event, plan: &Plan, flags: &Flags) -> Self {
         let describe = |index: usize| {
             let effect = plan.step(index).map(|step| &step.effect);
             let member = effect
@@ -213,7 +214,7 @@ impl Record {
                 progress,
             } => Self::Waiting {
                 step: describe(step),
-                why,
+                why: why.render(flags),
                 seconds: seconds(since),
                 timeout_seconds: seconds(timeout),
                 percent: progress
@@ -221,7 +222,7 @@ impl Record {
             },
             Event::Retrying { step, why } => Self::Retrying {
                 step: describe(step),
-                why,
+                why: why.render(flags),
             },
             Event::Done { step, took } => Self::StepDone {
                 step: describe(step),

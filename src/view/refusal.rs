@@ -13,10 +13,15 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
             .rule
             .allow()
             .map(|word| format!("override with --allow {word}"));
+        let reason = objection.full_reason().render(&screen.flags);
+        let fix = objection
+            .hint
+            .as_ref()
+            .map(|hint| hint.render(&screen.flags));
         let lines = [
-            ("  reason    ", Some(&objection.measured)),
+            ("  reason    ", Some(&reason)),
             ("  rule      ", Some(&objection.limit)),
-            ("  fix       ", objection.hint.as_ref()),
+            ("  fix       ", fix.as_ref()),
             (
                 if objection.hint.is_some() {
                     "  or        "

@@ -7,11 +7,12 @@ use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
 use super::{Screen, phases};
+use crate::phrase::{Text, ToText};
 use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
 use crate::{engines, phrase};
 
 /// The remaining actions of a rolling restart.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Outline {
     /// The database and the operation.
     pub headline: String,
@@ -22,13 +23,13 @@ pub struct Outline {
     /// The objections to any of them that are overridden.
     pub accepted: Vec<crate::model::Accepted>,
     /// Notes for people.
-    pub notes: Vec<String>,
+    pub notes: Vec<Text>,
     /// What the user accepts with the answer; `None` if only the update strategy changes.
     pub consequences: Option<Consequences>,
 }
 
 /// What all actions together mean.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Consequences {
     pub data: &'static str,
     pub clients: String,
@@ -37,7 +38,7 @@ pub struct Consequences {
 }
 
 /// One run of a rolling restart.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Action {
     /// What it does.
     pub description: String,
@@ -131,30 +132,29 @@ fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
     for (number, Action { description, plan }) in (1..).zip(&outline.actions) {
         write(&mut out, &format!("  {number:>2}  "), description, HEADLINE);
         for line in plan.iter().flat_map(|plan| particulars(plan, summaries)) {
-            write(&mut out, "      ", &line, PLAIN);
+            write(&mut out, "      ", &line.render(&screen.flags), PLAIN);
         }
     }
     for note in &outline.notes {
-        write(&mut out, "  - ", note, PLAIN);
+        write(&mut out, "  - ", &note.render(&screen.flags), PLAIN);
     }
     out
 }
 
 /// The parts of a plan that the description of its action does not imply.
-fn particulars(plan: &Plan, summaries: Summaries) -> Vec<String> {
+fn particulars(plan: &Plan, summaries: Summaries) -> Vec<Text> {
     let is_restart = matches!(plan.goal, Goal::Restart { .. } | Goal::Migrate { .. });
     let steps = plan
         .steps()
         .filter(|step| is_restart && !step.effect.operations().is_empty());
-    let texts = (summaries == Summaries::Shown)
-        .then_some(&plan.summary)
-        .into_iter()
-        .chain(&plan.notes)
-        .chain(&plan.interim_notes);
-    steps
-        .map(|step| step.effect.to_string())
-        .chain(texts.filter(|text| !text.is_empty()).cloned())
-        .collect()
+    let mut lines: Vec<Text> = steps.map(|step| step.effect.to_text()).collect();
+    if summaries == Summaries::Shown {
+        lines.push(plan.summary.to_text());
+    }
+    lines.extend_from_slice(&plan.notes);
+    lines.extend_from_slice(&plan.interim_notes);
+    lines.retain(|line| !line.is_empty());
+    lines
 }
 
 /// The result of a finished run: `db-2 restarted in 14s, ready and in sync`.

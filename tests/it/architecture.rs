@@ -306,3 +306,26 @@ fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks
     }
     report(&offenders, "build the command with `phrase::command`");
 }
+
+/// A command in a string would be printed without `--context`.
+#[test]
+fn suggested_commands_are_not_written_as_prose() {
+    // These only name a subcommand, or are about the kubeconfig itself.
+    let mentions = ["apply`", "scale`", "cluster-info dump`", "config "];
+    for file in files("src") {
+        let lines = file
+            .code
+            .iter()
+            .map(|(_, line)| line.trim_start().trim_end_matches('\\'));
+        let code: String = lines.collect();
+        for marker in ["`kubectl ", "&& kubectl ", "| kubectl "] {
+            for after in code.split(marker).skip(1) {
+                assert!(
+                    mentions.iter().any(|mention| after.starts_with(mention)),
+                    "{}: use `phrase::kubectl` for {after:.40}",
+                    file.path
+                );
+            }
+        }
+    }
+}

@@ -46,7 +46,7 @@ async fn requirements_are_checked_again_before_the_second_attempt() {
     };
     let end = run_with_retry(&cluster, step.clone(), || cluster.scale_as_another_user(5)).await;
     assert!(
-        matches!(end, End::Stopped(StopReason::Failed { ref why, .. }) if why.contains("replicas is 5, not 4")),
+        matches!(end, End::Stopped(StopReason::Failed { ref why, .. }) if why.without_flags().contains("replicas is 5, not 4")),
         "{end:?}"
     );
     assert!(
@@ -99,7 +99,11 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
     cluster.hides_pods.set(true);
     let on_event = |event: Event| {
         if let Event::Waiting { why, since, .. } = event {
-            assert!(why.contains("checking whether the step is needed"), "{why}");
+            assert!(
+                why.without_flags()
+                    .contains("checking whether the step is needed"),
+                "{why:?}"
+            );
             cluster.hides_pods.set(since.as_secs() < 20);
         }
     };
@@ -118,7 +122,7 @@ async fn a_read_that_spans_a_suspend_permits_no_change() {
         .set(std::time::Duration::from_secs(3600));
     let end = run_process(&cluster, &plan(&cluster), &Interrupt::default(), &|_| ()).await;
     assert!(
-        matches!(&end, End::Stopped(StopReason::Failed { why, .. }) if why.contains("took too long")),
+        matches!(&end, End::Stopped(StopReason::Failed { why, .. }) if why.without_flags().contains("took too long")),
         "{end:?}"
     );
     assert_eq!(cluster.replicas(), FROM);

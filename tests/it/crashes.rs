@@ -285,7 +285,7 @@ async fn a_replica_count_changed_by_another_user_is_not_overwritten() {
         panic!("the run did not fail");
     };
     assert_eq!(
-        (step, why.as_str()),
+        (step, why.without_flags().as_str()),
         (
             1,
             "replicas is 5, not 3: another user or controller changed it"
@@ -309,7 +309,9 @@ async fn waits_report_their_duration_while_the_cluster_does_not_respond() {
             ..
         } = event
         {
-            reported.borrow_mut().push((since.as_secs(), why));
+            reported
+                .borrow_mut()
+                .push((since.as_secs(), why.without_flags()));
         }
     };
     assert_eq!(

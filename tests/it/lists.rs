@@ -1,5 +1,6 @@
 //! Screens with several StatefulSets.
 
+use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::list::{self, Line, Namespaces};
 use kubectl_stateful::view::{Layout, Screen};
 
@@ -7,11 +8,17 @@ use crate::support::reports;
 
 const AT_80: Screen = Screen {
     width: Some(80),
-    ..Screen::PLAIN
+    height: None,
+    colour: false,
+    unicode: true,
+    flags: Flags::NONE,
 };
 const AT_160: Screen = Screen {
     width: Some(160),
-    ..Screen::PLAIN
+    height: None,
+    colour: false,
+    unicode: true,
+    flags: Flags::NONE,
 };
 
 #[test]

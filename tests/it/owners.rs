@@ -9,6 +9,7 @@ use kubectl_stateful::archive;
 use kubectl_stateful::cluster::Scope;
 use kubectl_stateful::collect::not_found_message;
 use kubectl_stateful::model::{Allow, Autoscaler, Overrides, Snapshot, Workload};
+use kubectl_stateful::phrase::Text;
 use kubectl_stateful::plan::{Plan, RunId};
 use kubectl_stateful::planner::{Refusal, ScaleDown, Situation, scale_down};
 
@@ -71,7 +72,7 @@ fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
     match plan_scale_down(snapshot, allowed) {
         Ok(plan) => ["planned".to_owned()]
             .into_iter()
-            .chain(plan.notes)
+            .chain(plan.notes.iter().map(Text::without_flags))
             .collect::<Vec<_>>()
             .join("; "),
         Err(refusal) => {
@@ -81,7 +82,10 @@ fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
                     .allow()
                     .map(|word| format!(" (--allow {word})"))
                     .unwrap_or_default();
-                format!("{}{allow}", one.hint.clone().unwrap_or_default())
+                format!(
+                    "{}{allow}",
+                    one.hint.clone().unwrap_or_default().without_flags()
+                )
             });
             format!("refused; {}", hints.collect::<Vec<_>>().join("; "))
         }
@@ -109,7 +113,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
             describe_scale_down(&snapshot, &[])
         );
         if let Some(switch) = owner.and_then(|owner| owner.switch) {
-            let _ = writeln!(all, "  primary  {switch}");
+            let _ = writeln!(all, "  primary  {}", switch.without_flags());
         }
     }
     insta::assert_snapshot!(all, @r#"

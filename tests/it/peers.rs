@@ -8,11 +8,15 @@ use kubectl_stateful::model::{
     Answer, Claim, ClaimTemplate, Condition, ContainerSpec, Endpoint, Meta, OwnerReference, Pdb,
     Pod, ProbeOutput, Selector, Service, Snapshot, Workload,
 };
+use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::{Layout, Screen, Width, list, status};
 
 const AT_80: Screen = Screen {
     width: Some(80),
-    ..Screen::PLAIN
+    height: None,
+    colour: false,
+    unicode: true,
+    flags: Flags::NONE,
 };
 const WIDE: Layout = Layout {
     width: Width::Wide,

@@ -10,6 +10,7 @@ use kubectl_stateful::engine::AcceptedLoss;
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
+use kubectl_stateful::phrase::Text;
 use kubectl_stateful::plan::{
     AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step,
 };
@@ -222,9 +223,11 @@ async fn start(cluster: &FakeCluster, plan: &Plan) -> End {
 fn outcome(end: End, plan: &Plan) -> Result<(), String> {
     match end {
         End::Done => Ok(()),
-        End::Stopped(StopReason::Failed { step, why }) if !why.is_empty() => {
-            Err(format!("{}: {why}", plan.step(step).unwrap().effect))
-        }
+        End::Stopped(StopReason::Failed { step, why }) if !why.is_empty() => Err(format!(
+            "{}: {}",
+            plan.step(step).unwrap().effect,
+            why.without_flags()
+        )),
         End::Stopped(_) | End::Died => panic!("{end:?}"),
     }
 }
@@ -242,15 +245,17 @@ async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
 
 /// Refuses or runs an undo like `commands/change/recovery.rs`. An undo that stops is abandoned.
 async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
-    run.irreversible_reason().map_or(Ok(()), Err)?;
+    if let Some(why) = run.irreversible_reason() {
+        return Err(why.without_flags());
+    }
     let plan = planner::undo(run, RunId("two".to_owned()), run.plan.made_at);
     if plan.phases.is_empty() && !plan.notes.is_empty() {
-        return Err(plan.notes.join("; "));
+        return Err(Text::join(&plan.notes, "; ").without_flags());
     }
     first_step_blocker(&plan, cluster)
         .await
         .unwrap()
-        .map_or(Ok(()), |why| Err(why.to_string()))?;
+        .map_or(Ok(()), |why| Err(Text::from(&why).without_flags()))?;
     let primary = run.restored_primary();
     primary
         .and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), pod))

@@ -1,6 +1,7 @@
 //! Complete screens of one StatefulSet.
 
 use kubectl_stateful::analyze::report::Report;
+use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::list::{self, Line, Namespaces};
 use kubectl_stateful::view::{Layout, Screen, Width, status, text};
 
@@ -8,11 +9,17 @@ use crate::support::reports;
 
 const AT_80: Screen = Screen {
     width: Some(80),
-    ..Screen::PLAIN
+    height: None,
+    colour: false,
+    unicode: true,
+    flags: Flags::NONE,
 };
 const AT_160: Screen = Screen {
     width: Some(160),
-    ..Screen::PLAIN
+    height: None,
+    colour: false,
+    unicode: true,
+    flags: Flags::NONE,
 };
 const WIDE: Layout = Layout {
     width: Width::Wide,
@@ -23,8 +30,8 @@ const NO_HEADERS: Layout = Layout {
     no_headers: true,
 };
 
-fn screen(report: &Report, screen: Screen) -> String {
-    status::render(std::slice::from_ref(report), Layout::default(), &screen)
+fn screen(report: &Report, screen: &Screen) -> String {
+    status::render(std::slice::from_ref(report), Layout::default(), screen)
 }
 
 /// Makes escape codes visible.
@@ -34,7 +41,7 @@ fn visible(text: &str) -> String {
 
 #[test]
 fn a_healthy_database_at_80_columns() {
-    insta::assert_snapshot!(screen(&reports::healthy(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::healthy(), &AT_80), @"
     statefulset/db in shop: healthy, 3/3 ready
       safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
@@ -54,7 +61,7 @@ fn a_healthy_database_at_80_columns() {
 
 #[test]
 fn a_healthy_database_at_160_columns() {
-    insta::assert_snapshot!(screen(&reports::healthy(), AT_160), @"
+    insta::assert_snapshot!(screen(&reports::healthy(), &AT_160), @"
     statefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -77,7 +84,7 @@ fn a_healthy_database_in_colour() {
         colour: true,
         ..AT_80
     };
-    insta::assert_snapshot!(visible(&screen(&reports::healthy(), coloured)), @"
+    insta::assert_snapshot!(visible(&screen(&reports::healthy(), &coloured)), @"
     ^[1mstatefulset/db in shop: healthy, 3/3 ready^[0m
       ^[1msafe to stop: db-1 or db-2, one at a time^[0m
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
@@ -97,7 +104,7 @@ fn a_healthy_database_in_colour() {
 
 #[test]
 fn a_healthy_database_through_a_pipe() {
-    insta::assert_snapshot!(screen(&reports::healthy(), Screen::PLAIN), @"
+    insta::assert_snapshot!(screen(&reports::healthy(), &Screen::PLAIN), @"
     statefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -137,7 +144,7 @@ fn a_healthy_database_with_everything() {
 
 #[test]
 fn a_broken_database_at_80_columns() {
-    insta::assert_snapshot!(screen(&reports::broken(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::broken(), &AT_80), @"
     statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for
       5m
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
@@ -180,7 +187,7 @@ fn a_broken_database_in_colour() {
         colour: true,
         ..AT_80
     };
-    insta::assert_snapshot!(visible(&screen(&reports::broken(), coloured)), @"
+    insta::assert_snapshot!(visible(&screen(&reports::broken(), &coloured)), @"
     ^[1mstatefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for^[0m
       ^[1m5m^[0m
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), timeline 4
@@ -266,7 +273,7 @@ fn a_broken_database_for_scripts() {
 
 #[test]
 fn several_pvcs_and_no_engine_at_80_columns() {
-    insta::assert_snapshot!(screen(&reports::generic(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::generic(), &AT_80), @"
     statefulset/queue in shop: 2/3 ready; unknown which pods are safe to stop:
       cluster role unknown (no engine to query)
       engine    generic (no engine detected): roles, lag and sessions are unknown
@@ -312,7 +319,7 @@ fn several_pvcs_and_no_engine_with_everything() {
 
 #[test]
 fn a_statefulset_scaled_to_0() {
-    insta::assert_snapshot!(screen(&reports::empty(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::empty(), &AT_80), @"
     statefulset/db in shop: scaled to 0
       engine    PostgreSQL (image postgres:15)
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -326,7 +333,7 @@ fn a_statefulset_scaled_to_0() {
 
 #[test]
 fn a_database_that_does_not_respond() {
-    insta::assert_snapshot!(screen(&reports::unresponsive(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::unresponsive(), &AT_80), @"
     statefulset/db in shop: 3/3 ready; unknown which pods are safe to stop: cluster
       role unknown (no response within 5s)
       engine    PostgreSQL (image postgres:15), roles unknown: no response within 5s
@@ -345,7 +352,7 @@ fn a_database_that_does_not_respond() {
 
 #[test]
 fn a_statefulset_during_a_scale_down_and_a_rollout() {
-    insta::assert_snapshot!(screen(&reports::busy(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::busy(), &AT_80), @"
     statefulset/db in shop: healthy, 3/3 ready
       safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
@@ -372,7 +379,7 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
 
 #[test]
 fn twelve_ordinals_stay_in_order() {
-    insta::assert_snapshot!(screen(&reports::twelve(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::twelve(), &AT_80), @"
     statefulset/db in shop: healthy, 12/12 ready
       safe to stop: db-1..db-11, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
@@ -401,7 +408,7 @@ fn twelve_ordinals_stay_in_order() {
 
 #[test]
 fn long_names_are_abbreviated_before_the_role_is_left_out() {
-    insta::assert_snapshot!(screen(&reports::long_names(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::long_names(), &AT_80), @"
     statefulset/a-very-long-name-that-somebody-once-thought-to-be-a-good-name in
       shop: healthy, 3/3 ready
       safe to stop: a-very-long-name-that-somebody-once-thought-to-be-a-good-name-1
@@ -428,7 +435,7 @@ fn long_names_are_abbreviated_before_the_role_is_left_out() {
 
 #[test]
 fn text_from_the_cluster_cannot_control_the_terminal() {
-    insta::assert_snapshot!(screen(&reports::hostile(), AT_80), @r"
+    insta::assert_snapshot!(screen(&reports::hostile(), &AT_80), @r"
     statefulset/db in shop: 2/3 ready; db-1 は応答しませんデータベースシステムは起動
       処理中ですしばらくしてからもう一度試してください致命的エラー 🐘🔥 and
       \u{202e}desrever\u{202c}, then\u{200b}nothing
@@ -464,7 +471,7 @@ fn no_line_is_wider_than_the_terminal() {
     }) {
         let text = screen(
             &report,
-            Screen {
+            &Screen {
                 width: Some(width),
                 ..AT_80
             },
@@ -509,14 +516,14 @@ fn colours_do_not_change_the_text() {
     for report in reports::all() {
         let coloured = screen(
             &report,
-            Screen {
+            &Screen {
                 colour: true,
                 ..AT_80
             },
         );
         assert_eq!(
             anstream::adapter::strip_str(&coloured).to_string(),
-            screen(&report, AT_80)
+            screen(&report, &AT_80)
         );
     }
 }
@@ -525,8 +532,8 @@ fn colours_do_not_change_the_text() {
 fn lines_have_no_trailing_blanks() {
     for report in reports::all() {
         for text in [
-            screen(&report, AT_80),
-            screen(&report, Screen::PLAIN),
+            screen(&report, &AT_80),
+            screen(&report, &Screen::PLAIN),
             status::render(&[report], WIDE, &AT_80),
         ] {
             assert_eq!(text.lines().find(|line| line.ends_with(' ')), None);
@@ -537,7 +544,7 @@ fn lines_have_no_trailing_blanks() {
 
 #[test]
 fn piped_output_is_not_limited_to_a_width() {
-    let plain = screen(&reports::long_names(), Screen::PLAIN);
+    let plain = screen(&reports::long_names(), &Screen::PLAIN);
     assert!(plain.contains(
         "data-a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2   12%    20Gi"
     ));

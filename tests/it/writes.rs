@@ -320,7 +320,7 @@ async fn a_node_that_is_ready_or_tainted_by_another_user_is_not_changed() {
         })
         .await;
         assert!(
-            matches!(&sent, Err(SendError::Refused(why)) if why.contains(message)),
+            matches!(&sent, Err(SendError::Refused(why)) if why.without_flags().contains(message)),
             "{message}: {sent:?}"
         );
         assert_eq!(requests.len(), 1, "{message}: no write");

@@ -107,6 +107,7 @@ mod sentinel;
 mod sequences;
 mod status;
 mod storage;
+mod suggestions;
 mod sweep;
 mod vault;
 mod watch;

@@ -350,7 +350,9 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let _pool = open_session(&set, 0);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     assert!(
-        promotion.notes[0].contains("connected now: root"),
+        promotion.notes[0]
+            .without_flags()
+            .contains("connected now: root"),
         "{:?}",
         promotion.notes
     );

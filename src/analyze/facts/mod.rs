@@ -30,6 +30,7 @@ use crate::model::{
     ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, Objection, PodName, Recognised,
     Role, Sessions, Subject, SyncRule, SyncState, Uid, VolumeName, WorkloadName,
 };
+use crate::phrase::Text;
 
 /// What the analysis has found out about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -226,10 +227,11 @@ pub struct Owner {
     /// Whether it refuses to scale down.
     pub only_grows: bool,
     /// How to switch the primary over, if it chooses the primary.
-    pub switch: Option<String>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub switch: Option<Text>,
     /// How to make an operator restart the members, if that is known.
     #[serde(skip)]
-    pub restart: Option<String>,
+    pub restart: Option<Text>,
     /// The field of an operator for the volumes, or the usual prefix of their Helm values.
     #[serde(skip)]
     pub volumes: Option<String>,

@@ -474,7 +474,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             .as_ref()
             .and_then(|why| self.fill(why, str::to_owned))
         {
-            finding.why = why;
+            finding.why = why.into();
         }
         let options: Vec<Remedy> = advice
             .options

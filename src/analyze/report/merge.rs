@@ -110,9 +110,9 @@ fn key(finding: &MergedFinding) -> Option<impl Eq + std::hash::Hash + use<>> {
         message.predicate.clone(),
         evidence,
         if matches!(form, Form::Cause { .. }) {
-            without_numbers(why)
+            without_numbers(&why.without_flags())
         } else {
-            why.clone()
+            why.without_flags()
         },
     );
     Some((

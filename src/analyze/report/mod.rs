@@ -12,6 +12,7 @@ use crate::model::{
     Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Wording,
     WorkloadName,
 };
+use crate::phrase::Text;
 
 /// Everything that `status` shows about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -178,7 +179,8 @@ pub struct MergedFinding {
     /// Events and log lines that may explain it.
     pub quotes: Vec<Quote>,
     /// The consequence, as a fragment; empty if the message is enough.
-    pub why: String,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub why: Text,
     /// The command to run, if there is one.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub next: Option<Command>,

@@ -229,7 +229,7 @@ fn a_primary_that_was_scaled_away_is_brought_back() {
     let finding = cluster.finding(Code::ClaimsOrphaned);
     assert!(
         finding.why.starts_with("db-3 may have been the primary"),
-        "{}",
+        "{:?}",
         finding.why
     );
     assert_eq!(

@@ -352,7 +352,7 @@ fn a_pdb_for_the_primary_is_a_note_if_an_operator_makes_the_switchover() {
     }];
     let finding = cluster.finding(Code::PdbBlocks);
     assert_eq!(
-        (finding.severity, finding.why.as_str()),
+        (finding.severity, finding.why.without_flags().as_str()),
         (
             Severity::Note,
             "it selects only the primary: draining its node waits for a switchover"

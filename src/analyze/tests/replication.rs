@@ -263,7 +263,7 @@ fn an_inactive_slot_retains_wal() {
     })
     .finding(Code::SlotInactive);
     assert_eq!(
-        (limited.severity, limited.why.as_str()),
+        (limited.severity, limited.why.without_flags().as_str()),
         (
             Severity::Warning,
             "after 1Gi more WAL the slot is invalidated and its replica or subscriber must be \

@@ -52,7 +52,7 @@ fn a_released_pv_of_an_earlier_pvc_may_have_the_data() {
     });
     let finding = cluster.finding(Code::VolumeReleased);
     assert_eq!(
-        (finding.severity, finding.why.as_str()),
+        (finding.severity, finding.why.without_flags().as_str()),
         (Severity::Warning, "it may have the data of this ordinal")
     );
     let kept = |replicas| {

@@ -34,12 +34,13 @@ use crate::execute::{
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
+use crate::phrase::text;
 use crate::plan::{
     Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step,
     Timeout, WorkloadRef,
 };
 use crate::ui::Written;
-use crate::view::{Screen, json, plan};
+use crate::view::{AddFlags, Screen, json, plan};
 use crate::{phrase, planner};
 
 /// The hint for a missing permission.
@@ -360,18 +361,16 @@ impl Change<'_> {
 
     fn print_dry_run(
         &self,
-        shown: &impl serde::Serialize,
+        shown: &(impl serde::Serialize + AddFlags + Clone),
         draw: impl Fn(&Screen) -> String,
         dry_run: DryRun,
     ) -> Result<(), Failure> {
+        let mut document = shown.clone();
+        document.add_flags(self.context.ui.flags());
         let text = match self.args.output {
-            None | Some(Format::Wide) => self
-                .context
-                .ui
-                .flags()
-                .add_to_text(&draw(&self.context.ui.screen())),
-            Some(Format::Json) => json::document(shown).map_err(unexpected)?,
-            Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
+            None | Some(Format::Wide) => draw(&self.context.ui.screen()),
+            Some(Format::Json) => json::document(&document).map_err(unexpected)?,
+            Some(Format::Yaml) => json::yaml_document(&document).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         self.context.records.has_printed_plan.set(true);
@@ -415,7 +414,7 @@ impl Change<'_> {
             {
                 return Err(Failure::new(
                     FailureKind::Refused,
-                    format!("the API server rejects \"{}\": {why}", step.effect),
+                    text!("the API server rejects \"{}\": {}", step.effect, why),
                 ));
             }
         }
@@ -627,18 +626,15 @@ pub(super) fn accept(
     objections: impl IntoIterator<Item = Objection>,
 ) -> Result<Vec<Accepted>, Failure> {
     overrides.accept(objections).map_err(|mut remaining| {
-        let Objection {
-            rule,
-            measured,
-            hint,
-            ..
-        } = remaining.swap_remove(0);
+        let objection = remaining.swap_remove(0);
+        let reason = objection.full_reason();
+        let Objection { rule, hint, .. } = objection;
         let force = rule
             .allow()
-            .map(|word| format!("override with --allow {word}"));
-        let failure = Failure::refused(measured);
+            .map(|word| text!("override with --allow {word}"));
+        let failure = Failure::refused(reason);
         match (hint, force) {
-            (Some(condition), Some(force)) => failure.hint(format!("{condition}, {force}")),
+            (Some(condition), Some(force)) => failure.hint(text!("{}, {}", condition, force)),
             (Some(condition), None) => failure.hint(condition),
             (None, Some(force)) => failure.hint(force),
             (None, None) => failure,

@@ -2,6 +2,7 @@
 
 use super::{Change, DryRun};
 use crate::failure::Failure;
+use crate::phrase::Text;
 use crate::plan::{Consent, Plan};
 use crate::ui::Written;
 use crate::view::{self, plan::Detail, restart::Outline};
@@ -28,7 +29,7 @@ impl Change<'_> {
     /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
     pub(in crate::commands) async fn confirm_runs(
         &self,
-        outline: &impl serde::Serialize,
+        outline: &(impl serde::Serialize + view::AddFlags + Clone),
         plans: &[&Plan],
         draw: impl Fn(Detail, &view::Screen) -> String,
         question: &str,
@@ -67,13 +68,14 @@ impl Change<'_> {
     /// Prints the result of all runs, and what remains for the user to do.
     pub(in crate::commands) fn report_completed(
         &self,
-        result: &str,
-        notes: &[String],
+        result: &Text,
+        notes: &[Text],
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         self.context.set_result(result, notes);
         if self.args.data_format().is_none() {
-            let (Written::All | Written::ReaderGone) = ui.print_wrapped(result)?;
+            let (Written::All | Written::ReaderGone) =
+                ui.print_wrapped(&result.render(ui.flags()))?;
         }
         ui.print_stderr(&view::plan::notes(notes, &ui.stderr_screen()));
         Ok(())

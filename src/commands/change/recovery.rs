@@ -6,7 +6,7 @@ use crate::execute::{ExecutionTarget, Interrupt, LiveCluster, StopReason, first_
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure,
     OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
@@ -407,14 +407,14 @@ impl Change<'_> {
             .await
             .map_err(|error| journal_failure(&error))?;
         if let Some(original) = found.unfinished() {
-            ui.status(&format!(
+            ui.status(&text!(
                 "run {} is still unfinished: {}",
                 original.id,
                 resume_hint(workload, journals.location)
             ));
         }
-        ui.status(&format!(
-            "`{}` shows what needs to be repaired",
+        ui.status(&text!(
+            "{} shows what needs to be repaired",
             kubectl(
                 "stateful status {} -n {}",
                 &[&workload.name, &workload.namespace]
@@ -532,7 +532,7 @@ impl Change<'_> {
         let (kind, message) = super::report::describe_stop(stop, run);
         self.context
             .ui
-            .warn(&format!("{message}; undoing all steps"));
+            .warn(&text!("{}; undoing all steps", message));
         // The timeout that stopped the run must not stop its undo.
         let change = Change {
             args: &ChangeArgs {
@@ -544,7 +544,7 @@ impl Change<'_> {
         Box::pin(change.execute_undo(undo, run, Consent::Earlier, journals)).await?;
         Err(Failure::new(
             kind,
-            format!("{message}; all steps were undone"),
+            text!("{}; all steps were undone", message),
         ))
     }
 }
@@ -643,20 +643,21 @@ impl Change<'_> {
         let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
         let failure = Failure::new(
             kind,
-            format!(
-                "{} is done, but a member has not rejoined: {message}",
-                run.plan.goal
+            text!(
+                "{} is done, but a member has not rejoined: {}",
+                run.plan.goal,
+                message
             ),
         );
         let rebuild = rejoining.map(|pod| {
             let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
-            format!("give {pod} a new volume, and keep the old one: `{rebuild}`")
+            text!("give {pod} a new volume, and keep the old one: {}", rebuild)
         });
         let failure = match rebuild {
             Some(hint) => failure.hint(hint),
             None => failure,
         };
-        Err(failure.hint(format!("`{status}` shows its state")))
+        Err(failure.hint(text!("{} shows its state", status)))
     }
 
     /// Ends the run of a member that did not come back. It has nothing to revert, and must not
@@ -664,7 +665,7 @@ impl Change<'_> {
     pub(super) async fn close_failed_restart(
         &self,
         run: &Run,
-        why: &str,
+        why: &Text,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Abandoned, journals).await?;
@@ -673,13 +674,13 @@ impl Change<'_> {
         } else {
             "member was restarted"
         };
-        let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
+        let message = text!("{} failed, and no further {effect}: {}", run.plan.goal, why);
         let status = kubectl(
             "stateful status {} -n {}",
             &[&run.plan.workload.name, &run.plan.workload.namespace],
         );
         Err(Failure::new(FailureKind::Stopped, message)
-            .hint(format!("first see what to repair with `{status}`")))
+            .hint(text!("first see what to repair with {}", status)))
     }
 
     /// Ends an interrupted restart, or explains why a finished one cannot be undone.
@@ -697,13 +698,14 @@ impl Change<'_> {
             .filter(|rolling| rolling.kind.is_rollout())
             .map(|_| {
                 let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
-                format!(
-                    "`rollout --to-revision` returns to an earlier template; `{history}` lists them"
+                text!(
+                    "`rollout --to-revision` returns to an earlier template; {} lists them",
+                    history
                 )
             });
         let uncordon = |drain: &Drain| {
-            format!(
-                "`{}` lets its members start again",
+            text!(
+                "{} lets its members start again",
                 kubectl("uncordon {}", &[&drain.node])
             )
         };

@@ -15,7 +15,7 @@ use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, Pod, Snapshot};
-use crate::phrase;
+use crate::phrase::{self, CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
     Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef,
 };
@@ -33,7 +33,7 @@ const PROBE_PERIOD: Duration = Duration::from_secs(12);
 /// What the last line about a wait has said. Without a terminal, only a change gets a new line.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Reported {
-    Reason(String),
+    Reason(Text),
     /// The progress of a step. Its reason has numbers that change constantly.
     Tenths(usize, u64),
 }
@@ -57,7 +57,7 @@ impl Change<'_> {
             Err(stop) => {
                 let why = match stop {
                     StopReason::Interrupted { .. } => "interrupted".to_owned(),
-                    StopReason::Failed { why, .. } => why.clone(),
+                    StopReason::Failed { why, .. } => why.without_flags(),
                     StopReason::Journal { why, .. } => why.to_string(),
                 };
                 (
@@ -96,7 +96,7 @@ impl Change<'_> {
         }
 
         let is_brief = has_one_line(plan) && self.args.detail() == plan::Detail::Effect;
-        let line = event::line(event, plan, !is_brief);
+        let line = event::line(event, plan, !is_brief, self.context.ui.flags());
         let line = if is_brief {
             namespace_prefix(plan) + &line
         } else {
@@ -195,7 +195,7 @@ impl Change<'_> {
             };
             match self.read_settled(plan, &criteria).await {
                 Ok(snapshot) => self.show_state(&snapshot, &criteria),
-                Err(failure) => ui.warn(&format!("the new state is unknown: {}", failure.message)),
+                Err(failure) => ui.warn(&text!("the new state is unknown: {}", failure.message)),
             }
         }
         ui.print_stderr(&plan::ways_back(plan, &ui.stderr_screen()));
@@ -256,9 +256,9 @@ impl Change<'_> {
             let WorkloadRef {
                 name, namespace, ..
             } = &journals.workload;
-            let hint = format!(
-                "`{}` shows the state of the run",
-                phrase::kubectl("stateful history {} -n {}", &[name, namespace])
+            let hint = text!(
+                "{} shows the state of the run",
+                kubectl("stateful history {} -n {}", &[name, namespace])
             );
             return Failure::new(kind, message).hint(hint);
         }
@@ -310,27 +310,28 @@ impl Change<'_> {
     }
 }
 
-pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, String) {
+pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text) {
     let steps = run.plan.step_count();
-    let at = |step: usize, why: &dyn std::fmt::Display| {
+    let at = |step: usize, why: &dyn ToText| {
         (
             FailureKind::Stopped,
-            format!(
-                "stopped at step {} of {steps}: {why}",
-                (step + 1).min(steps)
+            text!(
+                "stopped at step {} of {steps}: {}",
+                (step + 1).min(steps),
+                why
             ),
         )
     };
     match stop {
         StopReason::Interrupted { step, wait_reason } => {
             let wait_reason = if wait_reason.is_empty() {
-                String::new()
+                Text::default()
             } else {
-                format!(", while {wait_reason}")
+                text!(", while {}", wait_reason)
             };
             (
                 FailureKind::Interrupted,
-                format!("interrupted at step {} of {steps}{wait_reason}", step + 1),
+                text!("interrupted at step {} of {steps}{}", step + 1, wait_reason),
             )
         }
         StopReason::Failed { step, why } => at(*step, why),
@@ -377,33 +378,34 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
     let (kind, message) = describe_stop(stop, run);
     let id = run.plan.original_run();
     let hint = |effect: &Effect| {
-        let free = |command: String| Some(format!("let pods start on its node again: `{command}`"));
+        let free =
+            |command: CommandLine| Some(text!("let pods start on its node again: {}", command));
         if let Effect::Cordon {
             node,
             cordoned: true,
         } = effect
         {
-            return free(phrase::kubectl("uncordon {}", &[&node.name]));
+            return free(kubectl("uncordon {}", &[&node.name]));
         }
         let Effect::Relocate { stage, relocation } = effect else {
             return None;
         };
         let source = &relocation.source.node.name;
         if *stage == Stage::Prepare {
-            let list = phrase::kubectl(
+            let list = kubectl(
                 "get pods,pvc,pv -l {}={} -n {}",
                 &[&HELPER_LABEL, id, &run.plan.workload.namespace],
             );
-            Some(format!("all volumes are kept; `{list}` lists the copies"))
+            Some(text!("all volumes are kept; {} lists the copies", list))
         } else if *stage == Stage::Cordon {
-            free(phrase::kubectl("uncordon {}", &[source]))
+            free(kubectl("uncordon {}", &[source]))
         } else if *stage == Stage::BlockNode {
-            free(phrase::kubectl(
+            free(kubectl(
                 "taint nodes {} {}-",
                 &[source, &id.relocation_taint()],
             ))
         } else if *stage == Stage::Reserve && !relocation.is_in_place() {
-            free(phrase::kubectl(
+            free(kubectl(
                 "taint nodes {} {}-",
                 &[&relocation.target.node.name, &id.relocation_taint()],
             ))

@@ -15,7 +15,7 @@ use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Objection, Overrides, Snapshot, Workload};
-use crate::phrase::{self, kubectl};
+use crate::phrase::{self, Text, kubectl, text};
 use crate::plan::{Consent, Goal, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
 use crate::view;
@@ -59,7 +59,7 @@ impl Rolling<'_> {
         })?;
         let set = self.workload(&snapshot)?;
         if schedule.actions.is_empty() {
-            change.context.nothing_to_do(&format!(
+            change.context.nothing_to_do(&text!(
                 "{}: nothing left to do; {}",
                 set.database_display(),
                 self.state(&snapshot)?
@@ -89,7 +89,7 @@ impl Rolling<'_> {
             .rolling
             .kind
             .is_rollout()
-            .then(|| format!("`{rollout}` shows the state of the rollout"));
+            .then(|| text!("{} shows the state of the rollout", rollout));
         let mut runs = Confirmed {
             rolling: self.with_overrides(Overrides::Shown(outline.accepted)),
             given: self.restart.overrides,
@@ -309,7 +309,7 @@ impl Rolling<'_> {
         snapshot: &Snapshot,
         actions: &[Action],
         members: usize,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<Text>, Failure> {
         let kind = self.restart.rolling.kind;
         let situation = self.input.situation(snapshot, self.criteria)?;
         let order = if situation.is_ready() {
@@ -325,29 +325,29 @@ impl Rolling<'_> {
                 .find_map(|action| redundancy_note(&situation, action)),
         );
         if members > 1 {
-            notes.push(format!(
+            notes.push(text!(
                 "{order}one member is down at a time, and is in sync before the next"
             ));
         }
         if members > 0 {
-            notes.push(UNCHECKED_CONFIGURATION.to_owned());
+            notes.push(UNCHECKED_CONFIGURATION.into());
             if kind == RestartKind::Migration {
-                notes.push(MIGRATION_TAINT.to_owned());
+                notes.push(MIGRATION_TAINT.into());
             } else {
                 notes.extend(situation.restart_note());
             }
             if kind == RestartKind::Expansion {
-                notes.push("the file systems have not grown while they are mounted".to_owned());
+                notes.push("the file systems have not grown while they are mounted".into());
             }
         }
         if kind == RestartKind::Canary {
-            notes.push("other pods keep their revision until the next `rollout`".to_owned());
+            notes.push("other pods keep their revision until the next `rollout`".into());
         }
         notes.extend(self.storage_notes(snapshot)?);
         Ok(notes)
     }
 
-    fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
+    fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<Text>, Failure> {
         let Some(storage) = &self.restart.rolling.storage else {
             return Ok(Vec::new());
         };
@@ -359,7 +359,7 @@ impl Rolling<'_> {
     }
 
     /// Describes the database at the end: "the primary is db-1".
-    fn state(&self, snapshot: &Snapshot) -> Result<String, Failure> {
+    fn state(&self, snapshot: &Snapshot) -> Result<Text, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let set = self.workload(snapshot)?;
         if self.restart.rolling.kind == RestartKind::Canary {
@@ -367,8 +367,9 @@ impl Rolling<'_> {
                 "stateful rollout {} -n {}",
                 &[&set.database_name(), &set.meta.namespace],
             );
-            return Ok(format!(
-                "no pod restarts by itself until you continue with `{rollout}`"
+            return Ok(text!(
+                "no pod restarts by itself until you continue with {}",
+                rollout
             ));
         }
         if let Some(storage) = &self.restart.rolling.storage {
@@ -378,7 +379,7 @@ impl Rolling<'_> {
             } else {
                 " and their template"
             };
-            return Ok(format!("the PVCs{template} have {}", storage.volume));
+            return Ok(text!("the PVCs{template} have {}", storage.volume));
         }
 
         let mut members = situation
@@ -393,15 +394,15 @@ impl Rolling<'_> {
             "its pods are restarted"
         };
         match primary {
-            Some(primary) => Ok(format!("{done}; the primary is {primary}")),
-            None => Ok(done.to_owned()),
+            Some(primary) => Ok(text!("{done}; the primary is {primary}")),
+            None => Ok(done.into()),
         }
     }
 
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
         let name = self.workload(snapshot)?.database_display();
         let command = self.restart.rolling.kind.noun();
-        let result = format!(
+        let result = text!(
             "{name}: {command} took {}; {}",
             phrase::duration(took.as_secs()),
             self.state(snapshot)?
@@ -414,7 +415,7 @@ impl Rolling<'_> {
 }
 
 /// The note about the redundancy that the primary loses while a replica restarts.
-fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
+fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<Text> {
     let Action::Restart {
         pod,
         as_primary: false,

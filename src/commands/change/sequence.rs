@@ -14,6 +14,7 @@ use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::Rule;
+use crate::phrase::{Text, text};
 use crate::plan::{Approved, Plan};
 
 /// The interval at which a refused run is planned again. It grows, because a probe may start a JVM.
@@ -136,10 +137,13 @@ impl Change<'_> {
             };
 
             let first = refusal.objections.first();
-            let reason = format!(
-                "waiting: {}",
-                first.map_or(cause(&refusal), |first| &first.measured)
-            );
+            let reason = match first {
+                Some(first) => format!("waiting: {}", first.measured),
+                None => format!(
+                    "waiting: {}",
+                    cause(&refusal).render(self.context.ui.flags())
+                ),
+            };
             // The values in a reason change constantly, so each rule gets one line.
             let rule = Some(first.map(|first| first.rule));
             if started.elapsed() >= BRIEF_WAIT && reported != rule {
@@ -154,8 +158,8 @@ impl Change<'_> {
     }
 }
 
-fn cause(failure: &Failure) -> &str {
-    failure.cause.as_deref().unwrap_or(&failure.message)
+fn cause(failure: &Failure) -> &Text {
+    failure.cause.as_ref().unwrap_or(&failure.message)
 }
 
 fn interrupted() -> Failure {
@@ -186,7 +190,7 @@ fn between_runs(failure: Failure, last: Option<&Plan>, location: JournalLocation
         return failure;
     };
 
-    let message = format!(
+    let message = text!(
         "the {} stopped between two actions: {}",
         sequence.noun(),
         cause(&failure)

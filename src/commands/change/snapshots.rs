@@ -6,7 +6,7 @@ use super::{Change, run_id};
 use crate::execute::effects::volume_snapshots;
 use crate::failure::Failure;
 use crate::model::HELPER_LABEL;
-use crate::phrase::kubectl;
+use crate::phrase::{CommandLine, kubectl, text};
 use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Timeout, Undo};
 
 /// The first snapshot of a cloud disk copies all its data.
@@ -19,7 +19,7 @@ impl Change<'_> {
         if let Some(snapshots) = self.snapshots(&plan, plan.id.clone()).await? {
             plan.phases.splice(..0, snapshots.phases);
             plan.notes.extend(snapshots.notes);
-            plan.interim_notes.push(snapshots.summary);
+            plan.interim_notes.push(snapshots.summary.into());
             plan.interim_notes.extend(snapshots.interim_notes);
         }
         Ok(plan)
@@ -87,7 +87,7 @@ impl Change<'_> {
                 &[&verb, &HELPER_LABEL, &id, namespace],
             )
         };
-        let sets: Vec<String> = plan
+        let stop_all: CommandLine = plan
             .statefulsets()
             .map(|set| {
                 kubectl(
@@ -96,23 +96,25 @@ impl Change<'_> {
                 )
             })
             .collect();
+        let manifests = kubectl(
+            r"get volumesnapshots -l {}={} -n {} -o jsonpath='{..kubectl-stateful\.io/restore}'",
+            &[&HELPER_LABEL, &id, namespace],
+        );
         let interim_notes = vec![
-            format!(
-                "only if `{}` lists all as ready, you can return to the snapshots, with their \
-                 roles and without later writes:",
+            text!(
+                "only if {} lists all as ready, you can return to the snapshots, with their roles \
+                 and without later writes:",
                 select("get")
             ),
-            format!("1. `{}`", sets.join(" && ")),
-            format!("2. delete {names}; a PV survives only with reclaim policy Retain"),
-            format!(
-                "3. restore the PVCs: `{} -o jsonpath='{}' | {}`",
-                select("get"),
-                r"{..kubectl-stateful\.io/restore}",
-                kubectl("create -f - -n {}", &[namespace])
+            text!("1. {}", stop_all),
+            text!("2. delete {names}; a PV survives only with reclaim policy Retain"),
+            text!(
+                "3. restore the PVCs: {}",
+                manifests.pipe(kubectl("create -f - -n {}", &[namespace]))
             ),
-            "4. scale up with `kubectl scale`".to_owned(),
-            format!(
-                "5. `{}` shows whether a Service must select another pod; then `rebuild` the \
+            "4. scale up with `kubectl scale`".into(),
+            text!(
+                "5. {} shows whether a Service must select another pod; then `rebuild` the \
                  replicas, which may be ahead",
                 kubectl(
                     "stateful status {} -n {}",
@@ -120,10 +122,7 @@ impl Change<'_> {
                 )
             ),
         ];
-        let notes = vec![format!(
-            "the snapshots are kept until `{}`",
-            select("delete")
-        )];
+        let notes = vec![text!("the snapshots are kept until {}", select("delete"))];
         let summary =
             "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
         Ok(Some(

@@ -11,7 +11,7 @@ use crate::execute::effects::resize::storage_quotas;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{Objection, PodName, Snapshot};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, StorageChange, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal};
 
@@ -150,7 +150,7 @@ impl Rolling<'_> {
             &[&set.meta.name, &set.meta.namespace],
         );
         Err(Failure::new(FailureKind::Stopped, message)
-            .hint(format!("`{rollout}` shows the difference, and applies it")))
+            .hint(text!("{} shows the difference, and applies it", rollout)))
     }
 }
 
@@ -167,7 +167,7 @@ impl Change<'_> {
                 .map_err(|error| journal_failure(&error))
         };
         if let Err(failure) = passed_on.await {
-            self.context.ui.warn(&format!(
+            self.context.ui.warn(&text!(
                 "`history` may not list the earlier runs: {}",
                 failure.message
             ));

@@ -10,6 +10,7 @@ use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::Failure;
 use crate::model::{Obstacle, PodName, Probe, Rule, Snapshot, Workload};
+use crate::phrase::text;
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 
@@ -47,7 +48,7 @@ impl Member<'_> {
         }
         let name = &self.input.name;
         if self.request.volume.is_some() {
-            plan.notes.push(format!(
+            plan.notes.push(text!(
                 "the same command for {name} changes the other members, and then the template"
             ));
         }

@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, Scope, parse_duration};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, PodName, WorkloadName, parse_ordinal};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::{CopyOptions, RestartKind, StorageChange};
 use crate::planner::{Migrate, Strategy};
 pub(super) use member::Member;
@@ -227,11 +227,8 @@ async fn as_node(word: &str, cluster: &Cluster) -> Option<Failure> {
             FailureKind::Usage,
             format!("{node} is a node, and `migrate` moves a member"),
         )
-        .hint(format!("for a reboot: `{}`", drain("")))
-        .hint(format!(
-            "to move all data off it: `{}`",
-            drain(" --for-good")
-        )),
+        .hint(text!("for a reboot: {}", drain("")))
+        .hint(text!("to move all data off it: {}", drain(" --for-good"))),
     )
 }
 

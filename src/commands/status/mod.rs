@@ -27,11 +27,12 @@ use crate::collect::{
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
 use crate::model::{Gap, NodeName, Overrides, Resource, Snapshot, VolumeUsage, Workload};
+use crate::phrase::{Text, text};
 use crate::planner::Situation;
 use crate::planner::drain::{Drain, departures};
 use crate::ui::{Progress, Written};
 use crate::view::list::{self, Line, Namespaces};
-use crate::view::{Layout, Screen, Width, json, status};
+use crate::view::{AddFlags, Layout, Screen, Width, json, status};
 use crate::{advise, archive, view};
 
 /// The pause between two updates of `--watch`.
@@ -319,10 +320,10 @@ impl<'a> StatusView<'a> {
                     let scope = Scope::One(namespace);
                     for set in self.context.deleted_by_runs(cluster, &scope).await {
                         let missing = no_controller(&set);
-                        self.context.ui.warn(&format!(
+                        self.context.ui.warn(&text!(
                             "{}; {}",
                             missing.message,
-                            missing.hints.concat()
+                            Text::join(&missing.hints, "; ")
                         ));
                     }
                 }
@@ -539,9 +540,7 @@ impl<'a> StatusView<'a> {
             );
             reports.append(&mut sets);
         }
-        for report in &mut reports {
-            self.context.ui.flags().add_to_report(report);
-        }
+        reports.add_flags(&screen.flags);
         let text = match self.args.output {
             Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,
             Some(Output::Yaml) => json::yaml(&reports, snapshot.taken_at).map_err(unexpected)?,
@@ -686,7 +685,7 @@ impl<'a> StatusView<'a> {
             }
             (Err(failure), None) => Err(failure),
             (Err(failure), Some(last)) => Ok(stale_screen(
-                &format!("error: {} (retrying)", failure.message),
+                &text!("error: {} (retrying)", failure.message).render(self.context.ui.flags()),
                 last,
             )),
         }

@@ -3,6 +3,7 @@
 use super::{Draft, Output, StatusView, WATCH_INTERVAL};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
+use crate::phrase::text;
 use crate::ui::Written;
 
 impl StatusView<'_> {
@@ -25,7 +26,7 @@ impl StatusView<'_> {
             loop {
                 match self.collect(cluster, Draft::Never).await {
                     Err(failure) if last.is_some() => {
-                        ui.warn(&format!("{} (retrying)", failure.message));
+                        ui.warn(&text!("{} (retrying)", failure.message));
                     }
                     collected => {
                         let document =

@@ -11,7 +11,7 @@ use crate::analyze::report::Report;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Code, Resource, Snapshot, Workload};
-use crate::phrase::{self, few, kubectl};
+use crate::phrase::{self, Text, few, kubectl, text};
 use crate::ui::Written;
 use crate::view::text;
 
@@ -54,7 +54,8 @@ impl StatusView<'_> {
                 Err(failure) if last.is_empty() => return Err(failure),
                 Err(failure) => {
                     let mut awaited = last.clone();
-                    awaited.insert(CLUSTER.to_owned(), Some(failure.message));
+                    let why = failure.message.render(self.context.ui.flags());
+                    awaited.insert(CLUSTER.to_owned(), Some(why));
                     awaited
                 }
             };
@@ -93,7 +94,7 @@ impl StatusView<'_> {
     }
 
     /// Also returns a hint for the first database that is waited for.
-    fn awaited(&self, snapshot: &Snapshot) -> (Awaited, Option<String>) {
+    fn awaited(&self, snapshot: &Snapshot) -> (Awaited, Option<Text>) {
         let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
         let gap = snapshot
@@ -124,8 +125,8 @@ impl StatusView<'_> {
             let namespace = &first.meta.namespace;
             let name = first.database_name();
             let status = || {
-                format!(
-                    "`{}` shows what to do",
+                text!(
+                    "{} shows what to do",
                     kubectl("stateful status {} -n {}", &[&name, namespace])
                 )
             };

@@ -16,7 +16,7 @@ use crate::model::{
     Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule,
     Severity, Topology, Workload,
 };
-use crate::phrase::{count, list};
+use crate::phrase::{Text, count, list};
 
 /// Whether `part` of the voters are a majority.
 pub(crate) fn is_majority(part: usize, voters: usize) -> bool {
@@ -63,7 +63,7 @@ pub(crate) fn leaderless_findings(
 }
 
 /// A pod whose member takes no part in the cluster.
-pub(crate) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
+pub(crate) fn non_member_finding(pod: &PodName, state: &str, why: impl Into<Text>) -> Finding {
     Finding::new(Severity::Warning, Code::PodWithoutMember, pod, state).why(why)
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct RoleNames {
     /// A follower without a vote.
     pub(crate) learner: &'static str,
     /// The consequence if the cluster does not list a member, and how it rejoins.
-    pub(crate) unlisted_hint: &'static str,
+    pub(crate) unlisted_hint: fn() -> Text,
 }
 
 /// A pod and the state of its member.
@@ -549,9 +549,9 @@ impl<'a> VotingGroup<'a> {
             Known::Value(Membership::OtherCluster)
         );
         let why = if is_split {
-            "it is in a second cluster: compare the data before you delete any PVC"
+            "it is in a second cluster: compare the data before you delete any PVC".into()
         } else {
-            self.role_names.unlisted_hint
+            (self.role_names.unlisted_hint)()
         };
         non_member_finding(
             &report.pod.name(),

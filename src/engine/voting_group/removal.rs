@@ -32,7 +32,7 @@ impl VoterRemoval {
         let group = (self.read)(answers.pods, answers.outputs);
         let stale_volume_reason = self.stale_volume_reason.map(str::to_owned);
         let undo = match stale_volume_reason.clone() {
-            Some(why) => Undo::Impossible { why },
+            Some(why) => Undo::Impossible { why: why.into() },
             None => Undo::NotNeeded {
                 why: "a server that restarts rejoins automatically".to_owned(),
             },

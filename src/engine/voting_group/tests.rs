@@ -1,12 +1,13 @@
 use super::*;
 use crate::engines::tests::{blockers_of, findings_of, pod, roles, shown_states, without_pod};
 use crate::model::ObjectionKind;
+use crate::phrase::text;
 
 const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "learner",
-    unlisted_hint: "it does not count for the quorum",
+    unlisted_hint: || text!("it does not count for the quorum"),
 };
 
 /// Pods db-0, db-1 and so on. Each letter is the state of a member: L leader, f follower, l

@@ -86,7 +86,7 @@ operations! {
 /// log to replay.
 pub(super) fn drain(server: &MemberServer) -> Step {
     let undo = Undo::Impossible {
-        why: "a drained node serves again only after its restart".to_owned(),
+        why: "a drained node serves again only after its restart".into(),
     };
     server.drain(
         format!("drain {} (nodetool drain)", server.pod.name),

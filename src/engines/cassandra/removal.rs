@@ -11,7 +11,7 @@ use super::topology::{ProbedPod, ProbedPods, RingMember, RingView, read_pods};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Pod, Rule, Verdict};
-use crate::phrase::{agree, count, few, kubectl};
+use crate::phrase::{agree, count, few, kubectl, text};
 use crate::plan::{AppliedWhen, Check, Step, Timeout, Undo};
 
 /// Streaming the data of a large node takes hours; anything longer needs attention.
@@ -35,8 +35,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let measured = format!("{} is drained (nodetool drain)", request.name);
         let rule = "only a running node can be decommissioned";
         let drained = Rule::Health.permanent(measured).limit(rule);
-        let hint = format!(
-            "restart it first: `{}`",
+        let hint = text!(
+            "restart it first: {}",
             kubectl(
                 "delete pod {} -n {}",
                 &[&request.name, &request.workload.meta.namespace]
@@ -103,7 +103,7 @@ fn decommission_step(probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Op
     let started =
         WithId::new(id, NodeState::Leaving).of(name, format!("{name} is leaving the ring"));
     let undo = Undo::Impossible {
-        why: "it can rejoin only as a new, empty node".to_owned(),
+        why: "it can rejoin only as a new, empty node".into(),
     };
     let step = Step::observed(effect, removed_check(name, id), undo, STREAM_TIMEOUT);
     Some(request.when_safe(Step {

@@ -18,9 +18,9 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     let mut promotion = postgres::ENGINE.promotion(answers, request);
     match update_node_list(answers, request) {
         Ok(Some(step)) if !promotion.promote.is_empty() => {
-            promotion.notes.push(
-                "queries on its shards fail until pg_dist_node has the new primary".to_owned(),
-            );
+            promotion
+                .notes
+                .push("queries on its shards fail until pg_dist_node has the new primary".into());
             promotion.after.insert(0, step);
         }
         Ok(_) => {}

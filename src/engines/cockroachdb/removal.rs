@@ -192,7 +192,7 @@ fn finish_decommission(admin: &ClusterAdmin<'_>) -> Step {
             .command(description, admin.operation(&DECOMMISSION, &[])),
         admin.check(NodeState::Decommissioned, "is decommissioned"),
         Undo::Impossible {
-            why: STALE_VOLUME_REASON.to_owned(),
+            why: STALE_VOLUME_REASON.into(),
         },
         DECOMMISSION_TIMEOUT,
     )

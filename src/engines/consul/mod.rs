@@ -18,6 +18,7 @@ use crate::engine::voting_group::{
 };
 use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
+use crate::phrase::text;
 
 /// How a workload is recognised as Consul.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -74,7 +75,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "non-voter",
-    unlisted_hint: "it does not count for the quorum; `consul join` adds it",
+    unlisted_hint: || text!("it does not count for the quorum; `consul join` adds it"),
 };
 
 /// ID of the probe.

@@ -115,7 +115,7 @@ impl<'a> Newcomer<'a> {
             effect,
             removed,
             Undo::Impossible {
-                why: "its old volume never starts again".to_owned(),
+                why: "its old volume never starts again".into(),
             },
             TIMEOUT,
         )
@@ -200,7 +200,7 @@ impl<'a> Newcomer<'a> {
         );
         let effect = self.poll(description, &PROMOTE_LEARNER, &[&self.url_of(self.name).1]);
         let undo = Undo::Impossible {
-            why: "only a removal takes its vote away".to_owned(),
+            why: "only a removal takes its vote away".into(),
         };
         let step = Step::observed(
             effect,

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::removal::REJOIN_HINT;
+use super::removal::rejoin_hint;
 use super::topology::ProbedPods;
 use crate::engine::addition::scale_back_command;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
 use crate::model::{Code, Finding, Known, Pod, Severity, Workload};
+use crate::phrase::text;
 
 /// Returns all findings of the cluster.
 pub(super) fn collect(
@@ -51,16 +52,18 @@ pub(super) fn explain_unlisted(
             && unlisted.iter().any(|pod| finding.subject.is_pod(pod))
     };
     for finding in findings.iter_mut().filter(is_unlisted) {
-        REJOIN_HINT.clone_into(&mut finding.why);
+        finding.why = rejoin_hint();
         finding.next =
             scale_back_command(workload, &unlisted).filter(|_| !has_own_leader || is_log_shorter);
         if has_own_leader || is_majority(unlisted.len(), group.reports.len()) {
             finding.severity = Severity::Critical;
             finding.why = if has_own_leader {
-                "such pods are a second cluster: compare the data before you delete any PVC"
-                    .to_owned()
+                "such pods are a second cluster: compare the data before you delete any PVC".into()
             } else {
-                format!("such pods can form a second cluster, whose writes are lost; {REJOIN_HINT}")
+                text!(
+                    "such pods can form a second cluster, whose writes are lost; {}",
+                    rejoin_hint()
+                )
             };
         }
     }

@@ -16,6 +16,7 @@ use crate::engine::{
     MemberServer, ProbeAnswers, Removal, RemovalRequest, Transfer, TransferRequest,
 };
 use crate::model::{Objection, Pod, Rule, Verdict, Workload, is_at};
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Check, Effect, Step, Timeout, Undo, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
@@ -23,8 +24,12 @@ const TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// How a removed member rejoins. Its ID is derived from its initial configuration, so an empty
 /// volume alone does not change it.
-pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new member with an \
-    empty volume, which `kubectl stateful scale-up --delete-pvcs` adds";
+pub(super) fn rejoin_hint() -> Text {
+    text!(
+        "a removed member can rejoin only as a new member with an empty volume, which {} adds",
+        kubectl("stateful scale-up --delete-pvcs", &[])
+    )
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -150,7 +155,7 @@ fn remove_member(request: &RemovalRequest<'_>, member: &VotingMember) -> Option<
         operation,
     );
     let undo = Undo::Impossible {
-        why: "it can rejoin only as a new, empty member".to_owned(),
+        why: "it can rejoin only as a new, empty member".into(),
     };
     Some(request.when_safe(Step::observed(effect, removed, undo, TIMEOUT)))
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::client::{Query, output_of};
 use super::findings;
-use super::removal::REJOIN_HINT;
+use super::removal::rejoin_hint;
 use super::status::{ListedMember, Status, hex, host};
 use crate::engine::probed;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
@@ -15,7 +15,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "learner",
-    unlisted_hint: REJOIN_HINT,
+    unlisted_hint: rejoin_hint,
 };
 
 /// A pod and the status of its member.

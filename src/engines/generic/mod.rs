@@ -219,7 +219,7 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
             )
         }
         None if request.remaining.is_empty() => Undo::Impossible {
-            why: "no member remains to add it again".to_owned(),
+            why: "no member remains to add it again".into(),
         },
         None => Undo::NotNeeded {
             why: "hook-undo-removal is not set".to_owned(),

@@ -119,7 +119,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     let listed =
         WithId::new(&host, MemberState::Listed).of(name, format!("{name} is in the replica set"));
     let undo = Undo::Impossible {
-        why: "only a removal takes its vote away".to_owned(),
+        why: "only a removal takes its vote away".into(),
     };
     addition
         .after

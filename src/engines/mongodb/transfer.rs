@@ -5,6 +5,7 @@ use super::operations::{FREEZE, STEP_DOWN};
 use super::{Answer, ConfiguredMember};
 use crate::engine::{MemberServer, ProbeAnswers, Transfer, TransferRequest};
 use crate::model::{Objection, Rule};
+use crate::phrase::Text;
 use crate::plan::{Step, Timeout, Undo};
 
 pub(super) fn transfer(
@@ -108,7 +109,7 @@ pub(super) fn transfer(
     Ok(Transfer {
         summary: "no data loss; writes pause for about a second, and drivers with retryable writes \
                   see no error",
-        notes: preferred.into_iter().chain(held).collect(),
+        notes: preferred.into_iter().chain(held).map(Text::from).collect(),
         before: vec![Step::idempotent(freeze, undo, Timeout::seconds(45))],
         effect: from.command(
             format!(

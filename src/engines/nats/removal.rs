@@ -186,9 +186,7 @@ fn remove_peer(admin: &ClusterAdmin<'_>, server: &str) -> Step {
     Step::observed(
         effect,
         removed,
-        Undo::Impossible {
-            why: why.to_owned(),
-        },
+        Undo::Impossible { why: why.into() },
         META_GROUP_TIMEOUT,
     )
 }

@@ -9,16 +9,20 @@ use crate::model::{
     Known, Member, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions,
     Topology, Workload,
 };
-use crate::phrase::{count, few};
+use crate::phrase::{count, few, text};
 
 /// NATS' terms for the roles.
 const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "observer",
-    unlisted_hint: "no streams are placed on a server that was removed from the meta group: it is \
-                    accepted again after 5 minutes; before NATS 2.10.28, only when a server that \
-                    has restarted since then is the meta leader (`nats server cluster step-down`)",
+    unlisted_hint: || {
+        text!(
+            "no streams are placed on a server that was removed from the meta group: it is \
+             accepted again after 5 minutes; before NATS 2.10.28, only when a server that has \
+             restarted since then is the meta leader (`nats server cluster step-down`)"
+        )
+    },
 };
 
 /// Followers contact their leader every second. A gap this long cannot be explained by load.

@@ -18,7 +18,7 @@ use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Objection, Part, Rule, Verdict};
-use crate::phrase::few;
+use crate::phrase::{few, text};
 use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
@@ -148,7 +148,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let (shrink, after) = (shrink(&admin, queues), vec![forget(&admin)]);
     if !cluster.is_running(node) {
         let undo = Undo::Impossible {
-            why: format!("{} is not running", request.name),
+            why: text!("{} is not running", request.name),
         };
         let stale_volume_reason = Some(
             "a node that was removed while it was down does not start with its old data".to_owned(),

@@ -110,7 +110,7 @@ fn remove_server(admin: &ClusterAdmin<'_>, address: Option<&str>) -> Step {
             )
         });
     let undo = reversal.unwrap_or_else(|| Undo::Impossible {
-        why: "its address for the other servers is unknown".to_owned(),
+        why: "its address for the other servers is unknown".into(),
     });
     let remove = admin.via.poll(
         format!("remove {name} from the ensemble (reconfig -remove {id})"),

@@ -8,14 +8,18 @@ use crate::engine::answer::common_value;
 use crate::engine::probed;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Pod, PodName, ProbeOutput, Rule, Sessions, Topology, Workload};
+use crate::phrase::text;
 
 /// ZooKeeper's terms for the roles.
 const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "observer",
-    unlisted_hint: "it follows without a vote and does not count for the quorum; `reconfig -add` \
-                    adds it",
+    unlisted_hint: || {
+        text!(
+            "it follows without a vote and does not count for the quorum; `reconfig -add` adds it"
+        )
+    },
 };
 
 /// A pod and the state of its server.

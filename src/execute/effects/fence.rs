@@ -18,6 +18,7 @@ use crate::model::{
     FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, POSITION_ANNOTATION, is_fence_reference,
     lent_claim_name,
 };
+use crate::phrase::text;
 use crate::plan::{BoundVolume, RunId};
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
@@ -72,7 +73,7 @@ impl Fence<'_> {
                         }),
                     )
                     .await?;
-                return Ok(StageProgress::Waiting(format!(
+                return Ok(StageProgress::Waiting(text!(
                     "pvc/{} is still bound to pv/{}",
                     claim.name(),
                     volume.name()
@@ -101,7 +102,7 @@ impl Fence<'_> {
                 self.claims()
                     .annotate(&claim, json!({RETRY_ANNOTATION: claim.version()}))
                     .await?;
-                return Ok(StageProgress::Waiting(format!(
+                return Ok(StageProgress::Waiting(text!(
                     "pvc/{} is not bound yet",
                     claim.name()
                 )));
@@ -172,9 +173,7 @@ impl Fence<'_> {
                     self.claims().create(&manifest).await?;
                 }
             }
-            return Ok(StageProgress::Waiting(format!(
-                "pvc/{name} is not bound yet"
-            )));
+            return Ok(StageProgress::Waiting(text!("pvc/{name} is not bound yet")));
         }
         Ok(StageProgress::Done)
     }

@@ -13,6 +13,7 @@ use super::pod_template::{
 use super::{StageProgress, elements, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{HELPER_LABEL, copy_claim_name, lent_claim_name};
+use crate::phrase::text;
 use crate::plan::{BoundVolume, HelperPod, HelperVolumes, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
@@ -94,7 +95,7 @@ pub(in crate::execute) async fn create(
         volumes: helper.volumes.fenced(),
     };
     if let StageProgress::Waiting(why) = fence.lend(run).await? {
-        return Ok(HelperState::Starting(why));
+        return Ok(HelperState::Starting(why.without_flags()));
     }
 
     let set = statefulset::read(cluster, workload).await?;
@@ -173,7 +174,7 @@ pub(in crate::execute) async fn delete(
             .delete_with(name, pod.uid(), options)
             .await?;
         if !fenced.is_empty() {
-            return Ok(StageProgress::Waiting(format!(
+            return Ok(StageProgress::Waiting(text!(
                 "helper pod {name} still exists"
             )));
         }

@@ -37,6 +37,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cluster::{Cluster, ClusterError};
 use crate::model::{Namespace, Requirement, Selector};
+use crate::phrase::Text;
 use crate::plan::Permission;
 
 /// Whether a stage is done.
@@ -44,9 +45,9 @@ use crate::plan::Permission;
 pub(super) enum StageProgress {
     Done,
     /// It must be called again, with the reason.
-    Waiting(String),
+    Waiting(Text),
     /// The final pass must be repeated first, with the reason.
-    CopyOutdated(String),
+    CopyOutdated(Text),
 }
 
 /// Whether the user has a permission that an effect needs.

@@ -17,6 +17,7 @@ use super::fence::{EXPLANATION, Fence, is_fenced};
 use super::migrate::{BIND_COMPLETED, RETRY_ANNOTATION, replacement_claim};
 use crate::cluster::{ClusterError, Pv, Pvc, RequestMode};
 use crate::model::{DATA_SINCE_ANNOTATION, FENCE_LABEL, FENCED_UID, Uid, parse_quantity};
+use crate::phrase::text;
 use crate::plan::{BoundVolume, ObjectRef, Rebinding, ReboundClaim};
 
 /// The annotation of a PV with the manifest of its next PVC, for a run that ends between the two.
@@ -38,7 +39,7 @@ impl Fence<'_> {
         let mut volumes = Vec::new();
         for planned in &rebinding.claims {
             let Some(claim) = self.replace_claim(planned, rebinding).await? else {
-                return Ok(StageProgress::Waiting(format!(
+                return Ok(StageProgress::Waiting(text!(
                     "pvc/{} is being replaced",
                     planned.name
                 )));
@@ -74,7 +75,7 @@ impl Fence<'_> {
                 .phase()
                 != "Lost"
             {
-                return Ok(StageProgress::Waiting(format!(
+                return Ok(StageProgress::Waiting(text!(
                     "pvc/{} is not fenced yet",
                     claim.name
                 )));

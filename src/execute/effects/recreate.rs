@@ -19,7 +19,7 @@ use super::rollout::{require_observed, template_of};
 use super::{StageProgress, elements, pick, remove, selects, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored};
 use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, parse_ordinal};
-use crate::phrase::{kubectl, quantity};
+use crate::phrase::{kubectl, quantity, text};
 use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
 
 const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
@@ -188,7 +188,7 @@ impl Recreator<'_> {
             .map(Stored::name)
             .find(|name| pods.iter().any(|pod| name.ends_with(pod)));
         match mounted {
-            Some(name) => Ok(StageProgress::Waiting(format!(
+            Some(name) => Ok(StageProgress::Waiting(text!(
                 "the StatefulSet still owns pvc/{name}"
             ))),
             None => Ok(StageProgress::Done),
@@ -215,7 +215,7 @@ impl Recreator<'_> {
             }
             if started.elapsed() > ORPHAN_TIME {
                 return Ok(StageProgress::Waiting(
-                    "the garbage collector has not orphaned the pods yet".to_owned(),
+                    "the garbage collector has not orphaned the pods yet".into(),
                 ));
             }
             last = Some(old);
@@ -233,7 +233,7 @@ impl Recreator<'_> {
         {
             // The quota counts the deleted object for a moment.
             Err(error) if error.is_quota_exceeded() => {
-                return Ok(StageProgress::Waiting(error.to_string()));
+                return Ok(StageProgress::Waiting(error.to_string().into()));
             }
             // A StatefulSet with the old template is better than none. The resize reports the old
             // template at its end.
@@ -358,9 +358,11 @@ impl Recreator<'_> {
                     "scale statefulset {} --replicas {} -n {}",
                     &[&self.set.name, &before, &self.set.namespace],
                 );
-                return Err(self.conflict(&format!(
-                    "was scaled from {before} to {now} by another user or controller: run \
-                     `{command}`"
+                return Err(ClusterError::Blocked(text!(
+                    "statefulset/{} was scaled from {before} to {now} by another user or \
+                     controller: run {}",
+                    self.set.name,
+                    command
                 )));
             }
             return Ok(StageProgress::Done);

@@ -14,7 +14,7 @@ use super::rollout::{self, require_observed};
 use super::{StageProgress, recreate, remove, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
 use crate::model::{ContainerName, Namespace, PodName, REVISION_LABEL, is_same_quantity};
-use crate::phrase::quantity;
+use crate::phrase::{quantity, text};
 use crate::plan::{Plan, ResizeEffect, Resources, WorkloadRef};
 use crate::planner::{ContainerSizes, Quota};
 use crate::wire::parse_bytes;
@@ -140,7 +140,7 @@ async fn resize_pod(
 ) -> Result<StageProgress, ClusterError> {
     let member = pod.name();
     let waiting = |why: &str| {
-        Ok(StageProgress::Waiting(format!(
+        Ok(StageProgress::Waiting(text!(
             "{member} is not resized yet: {why}"
         )))
     };

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::statefulset;
 use crate::cluster::{Cluster, ClusterError, MANAGER, RequestMode, Stored};
 use crate::model::{Revision, STRATEGY_ANNOTATION};
+use crate::phrase::text;
 use crate::plan::WorkloadRef;
 
 /// Whether another user or controller has set the update strategy since the hold, which made this
@@ -95,7 +96,7 @@ pub(in crate::execute) async fn set_template(
     let revisions = revisions(cluster, set).await?;
     let revision = revisions.iter().find(|revision| revision.name == to);
     let revision =
-        revision.ok_or_else(|| ClusterError::NotFound(format!("revision {to} not found")))?;
+        revision.ok_or_else(|| ClusterError::NotFound(text!("revision {to} not found")))?;
 
     let found = statefulset::read(cluster, set).await?;
     require_observed(&found)?;

@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use serde_json::json;
 
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
+use crate::phrase::text;
 use crate::plan::{Plan, WorkloadRef};
 
 pub(super) fn api<'c>(cluster: &'c Cluster, set: &WorkloadRef) -> Api<'c, StatefulSet> {
@@ -33,7 +34,7 @@ pub(in crate::execute) async fn scale(
     let name = set.name.as_str();
     let scale = sets.scale(name).await?;
     if scale.uid() != set.uid.as_str() {
-        return Err(ClusterError::NotFound(format!(
+        return Err(ClusterError::NotFound(text!(
             "statefulset/{name} was deleted and recreated"
         )));
     }

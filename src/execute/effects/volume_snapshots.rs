@@ -10,6 +10,7 @@ use super::StageProgress;
 use super::migrate::replacement_claim;
 use crate::cluster::{Cluster, ClusterError, Pvc};
 use crate::model::{HELPER_LABEL, Namespace};
+use crate::phrase::text;
 use crate::plan::{ObjectRef, RunId};
 
 const GROUP: &str = "snapshot.storage.k8s.io";
@@ -136,7 +137,7 @@ pub(in crate::execute) async fn create(
                 .as_ref()
                 .and_then(|error| error.message.as_ref());
             let error = error.map(|why| format!(": {why}")).unwrap_or_default();
-            progress = StageProgress::Waiting(format!("volumesnapshot/{name} is not ready{error}"));
+            progress = StageProgress::Waiting(text!("volumesnapshot/{name} is not ready{error}"));
         }
     }
     Ok(progress)

@@ -1,8 +1,9 @@
 //! Checks of a StatefulSet.
 
 use crate::model::{
-    Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Verdict, Workload,
+    Pod, PodName, Resource, Rule, STRATEGY_ANNOTATION, UpdateStrategy, Verdict, Workload,
 };
+use crate::phrase::text;
 use crate::plan::{RequiredReads, SetHas, WorkloadRef};
 use crate::planner::Situation;
 use crate::planner::objections::check_not_deleting;
@@ -171,9 +172,12 @@ fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
         .map_or(Verdict::Holds, |pod| {
             let name = &pod.meta.name;
             let rollout = situation.command("rollout", "");
-            Verdict::broken(format!(
-                "{name} has an old revision, and would restart whatever its role is: run \
-                 `{rollout}`"
-            ))
+            let measured =
+                format!("{name} has an old revision, and would restart whatever its role is");
+            Verdict::Fails(
+                Rule::Condition
+                    .permanent(measured)
+                    .detail(text!("run {}", rollout)),
+            )
         })
 }

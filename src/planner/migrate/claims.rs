@@ -2,7 +2,7 @@
 
 use super::{MemberVolume, MemberVolumes};
 use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Volume};
-use crate::phrase::list;
+use crate::phrase::{list, text};
 use crate::planner::Situation;
 
 /// The finalizer that Kubernetes removes once no pod uses a PVC.
@@ -22,9 +22,10 @@ pub(super) fn objections(
             vec![
                 Rule::Claim
                     .permanent(format!("pvc/{} is terminating", volume.claim.meta.name))
-                    .hint(format!(
-                        "its PV is kept; `{force}` gives {pod} an empty one, and `status` then \
-                         shows whether it has joined, or is a second primary"
+                    .hint(text!(
+                        "its PV is kept; {} gives {pod} an empty one, and `status` then shows \
+                         whether it has joined, or is a second primary",
+                        force.line()
                     )),
             ]
         }

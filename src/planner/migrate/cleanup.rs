@@ -9,7 +9,7 @@ use crate::model::{
     Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName,
     RETAINED_LABEL, Resource, RetainedData, Rule, Volume, parse_ordinal,
 };
-use crate::phrase::{bytes, count, duration, kubectl};
+use crate::phrase::{Text, bytes, count, duration, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan,
     RunId, Step, Timeout, Undo, VolumeIs, When,
@@ -102,7 +102,7 @@ pub fn cleanup(
             }
             steps.push(delete_volume_step(situation, member, volume));
             notes.extend(not_erased_note(situation, volume));
-            contents.push(contents_note(situation, member, volume));
+            contents.push(contents_note(situation, member, volume).into());
         }
     }
 
@@ -298,10 +298,10 @@ fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -
     )
 }
 
-fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
+fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<Text> {
     let name = &volume.meta.name;
     if let Some(node) = situation.stranded_on(volume) {
-        return Some(format!(
+        return Some(text!(
             "pv/{name} is erased once Kubernetes has detached it from node/{node}, which takes \
              minutes"
         ));
@@ -311,7 +311,7 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
         None if volume.is_static => format!("pv/{name} has no provisioner"),
         None => return None,
     };
-    Some(format!(
+    Some(text!(
         "{why}: the data of pv/{name} is not erased from its disk"
     ))
 }
@@ -361,7 +361,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
         applied_when: AppliedWhen::Idempotent,
         ensures,
         undo: Undo::Impossible {
-            why: format!("{deleted} pv/{} is deleted", volume.meta.name),
+            why: text!("{deleted} pv/{} is deleted", volume.meta.name),
         },
         timeout: DELETE_VOLUME_TIMEOUT,
     }
@@ -405,8 +405,8 @@ pub(in crate::planner) fn check_node_stable(
         |kind, measured: String| Rule::Node.objection(kind, measured).limit(rule.as_str());
     if !node.is_ready() {
         return Some(
-            objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
-                "wait for it; only if its machine never returns, `{}`",
+            objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(text!(
+                "wait for it; only if its machine never returns, {}",
                 kubectl("delete node {}", &[name])
             )),
         );

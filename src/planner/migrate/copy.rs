@@ -9,7 +9,7 @@ use super::{
 use crate::analyze::facts::Row;
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
-use crate::phrase::{bytes, kubectl, quantity};
+use crate::phrase::{Text, bytes, kubectl, quantity, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim,
     Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
@@ -254,8 +254,9 @@ fn phases(
         ..swap_step(situation, relocation, limit)
     }]);
     let finish = situation.cleanup_command();
-    swap.undo.notes.push(format!(
-        "a volume that {pod} may have used is retained until `{finish}`"
+    swap.undo.notes.push(text!(
+        "a volume that {pod} may have used is retained until {}",
+        finish
     ));
 
     let unblock = step(
@@ -290,7 +291,7 @@ pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
             .push(Check::ClaimsKept(relocation.sources.clone()));
         let note = "the member then resyncs, which may overwrite its old volume: copy that first \
                     if the others have lost data";
-        undo.notes.push(note.to_owned());
+        undo.notes.push(note.into());
     }
 }
 
@@ -367,13 +368,16 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
         Some(target) if !relocation.is_in_place() => {
             let source = &relocation.source.node.name;
             let namespace = &situation.workload.meta.namespace;
-            let command = kubectl(
-                "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
-                &[source, member, source, namespace],
-            );
-            format!("new data exists only on {target}; the way back is `{command}`")
+            let command = kubectl("uncordon {}", &[source]).and(kubectl(
+                "stateful migrate {} --to {} -n {}",
+                &[member, source, namespace],
+            ));
+            text!(
+                "new data exists only on {target}; the way back is {}",
+                command
+            )
         }
-        Some(_) | None => format!(
+        Some(_) | None => text!(
             "new data exists only on the new volume: migrate {member} back with its old class and \
              size"
         ),
@@ -449,7 +453,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
         .collect()
 }
 
-fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<String> {
+fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Text> {
     let source = &relocation.source.node.name;
     let place = if relocation.gated {
         String::new()
@@ -462,8 +466,8 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Str
             .as_ref()
             .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
             .unwrap_or_default();
-        format!(
-            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until `{}` \
+        text!(
+            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until {} \
              deletes it",
             relocated.claim.name,
             bytes(relocated.bytes),
@@ -479,7 +483,7 @@ pub(super) fn neighbour_notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     target: &str,
-) -> Vec<String> {
+) -> Vec<Text> {
     let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
     let neighbours = situation
         .database
@@ -488,7 +492,7 @@ pub(super) fn neighbour_notes(
         .filter(|row| !is_on_target(member.row) && is_on_target(row));
     neighbours
         .map(|row| {
-            format!(
+            text!(
                 "{} runs on {target} too: a failure of that node takes both down",
                 row.pod
             )
@@ -500,7 +504,7 @@ fn notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
-) -> Vec<String> {
+) -> Vec<Text> {
     reattach_notes(situation, member)
         .into_iter()
         .chain(neighbour_notes(

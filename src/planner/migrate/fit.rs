@@ -7,7 +7,7 @@ use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::facts::scheduling;
 use crate::analyze::volume_nodes_hint;
 use crate::model::{Claim, CsiDriver, Node, Objection, PodName, Rule, Workload};
-use crate::phrase::few;
+use crate::phrase::{Text, few, text};
 use crate::planner::Situation;
 
 /// The nodes that could run the member.
@@ -253,12 +253,12 @@ fn driver_conflict(
 }
 
 /// A note that the scheduler chooses the node.
-pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> String {
+pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> Text {
     let names: Vec<String> = candidates
         .iter()
         .map(|node| node.meta.name.clone())
         .collect();
-    format!(
+    text!(
         "the scheduler chooses the node: {} could run {member}",
         few(&names)
     )

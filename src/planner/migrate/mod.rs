@@ -26,6 +26,7 @@ use jiff::Timestamp;
 use super::objections::node_off_unconfirmed;
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
+use crate::phrase::{Text, kubectl, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef,
@@ -287,8 +288,8 @@ struct MoveSteps {
     to: Option<NodeName>,
     summary: String,
     /// The notes on the old volumes.
-    retained_notes: Vec<String>,
-    notes: Vec<String>,
+    retained_notes: Vec<Text>,
+    notes: Vec<Text>,
     confirmations: Vec<Confirmation>,
     max_downtime: Option<Timeout>,
     phases: Vec<Phase>,
@@ -355,38 +356,38 @@ fn evict(
 }
 
 /// A note that the node stays cordoned.
-fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<String> {
+fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<Text> {
     let source = &member.node.meta.name;
-    let uncordon = crate::phrase::kubectl("uncordon {}", &[&source]);
+    let uncordon = kubectl("uncordon {}", &[&source]);
     if member.stays {
         return None;
     }
-    Some(format!(
-        "{source} stays cordoned: run `{uncordon}` to make it schedulable again"
+    Some(text!(
+        "{source} stays cordoned: run {} to make it schedulable again",
+        uncordon
     ))
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
-fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Text> {
     let pod_name = &member.row.pod;
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let empty_dirs = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
         .map(|volume| {
-            format!(
+            text!(
                 "the data of {pod_name} in emptyDir {} is deleted with the pod",
                 volume.name
             )
         });
-    let mut notes: Vec<String> = empty_dirs
+    let mut notes: Vec<Text> = empty_dirs
         .chain(situation.restart_note())
-        .chain(super::outage_note(situation, &member.row.pod))
+        .chain(super::outage_note(situation, &member.row.pod).map(Text::from))
         .chain(super::redundancy_note(situation, &member.row.pod))
         .collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
-        notes.push(
-            "do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned(),
-        );
+        notes
+            .push("do not scale the StatefulSet during the migration: whenScaled is Delete".into());
     }
     if member
         .row
@@ -394,24 +395,24 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
         .value()
         .is_some_and(|sessions| sessions.total() > 0)
     {
-        notes.push(format!("client sessions on {pod_name} are disconnected"));
+        notes.push(text!("client sessions on {pod_name} are disconnected"));
     }
     notes
 }
 
 /// Notes on the volumes that are reattached.
-fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Text> {
     let source = &member.node.meta.name;
     let note = |member_volume: &MemberVolume<'_>| {
         let claim = &member_volume.claim.meta.name;
         let volume = &member_volume.volume.meta.name;
         match member.attachment(situation, member_volume) {
-            Some(attachment) => format!(
+            Some(attachment) => text!(
                 "pvc/{claim} is reattached: {} detaches it from {source}",
                 attachment.driver
             ),
             None => {
-                format!(
+                text!(
                     "pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without a \
                      VolumeAttachment"
                 )

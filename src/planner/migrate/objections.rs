@@ -3,7 +3,7 @@
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::facts::PodState;
 use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule};
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout};
@@ -101,7 +101,7 @@ fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
         .find(|finding| finding.code == Code::PrimaryRestartsEmpty)?;
     let objection = Rule::Diverged
         .permanent(finding.message())
-        .limit(&finding.why);
+        .limit(finding.why.without_flags());
     Some(objection.hint("back up the volumes of the members that are down"))
 }
 
@@ -258,8 +258,8 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
             pdb.meta.name
         );
         let patch = r#"patch pdb {} -n {} --type merge -p '{"spec":{"unhealthyPodEvictionPolicy":"AlwaysAllow"}}'"#;
-        let hint = format!(
-            "let it release pods that are not ready: `{}`",
+        let hint = text!(
+            "let it release pods that are not ready: {}",
             kubectl(patch, &[&pdb.meta.name, &set.meta.namespace])
         );
         return Some(Rule::Pdb.transient(measured).hint(hint));
@@ -281,14 +281,14 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
     )
 }
 
-fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> String {
-    match why_primary_stays(situation, primary, &Overrides::default()) {
-        Some(why) => format!("a switchover is not possible: {why}"),
-        None => format!(
-            "`{}` shows whether a switchover is possible",
-            situation.command("promote", " --dry-run")
-        ),
+fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> Text {
+    if let Some(why) = why_primary_stays(situation, primary, &Overrides::default()) {
+        return text!("a switchover is not possible: {why}");
     }
+    text!(
+        "{} shows whether a switchover is possible",
+        situation.command("promote", " --dry-run")
+    )
 }
 
 fn check_safe_to_stop(

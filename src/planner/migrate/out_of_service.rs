@@ -9,7 +9,7 @@ use super::{
 };
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
-use crate::phrase::{agree, list};
+use crate::phrase::{Text, agree, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When,
 };
@@ -51,7 +51,7 @@ pub(super) fn plan_out_of_service(
     let wait = wait_reattached_step(situation, member, sole_candidate, healthy_when);
     phases.push(Phase::of([wait]));
     let mut notes = if already_tainted {
-        vec![format!(
+        vec![text!(
             "{source} already has the out-of-service taint: this plan only waits"
         )]
     } else {
@@ -61,7 +61,7 @@ pub(super) fn plan_out_of_service(
     notes.extend(undetachable_volumes_note(situation, member));
     notes.extend(second_primary_note(situation, member));
     if !unready.is_empty() {
-        notes.push(format!(
+        notes.push(text!(
             "{} {}: this plan waits only for the migrated member",
             list(&unready),
             agree(unready.len(), "is not ready")
@@ -74,8 +74,8 @@ pub(super) fn plan_out_of_service(
     let mut retained_notes = Vec::new();
     let mut confirmations = Vec::new();
     if !already_tainted {
-        retained_notes.push(format!(
-            "{source} keeps the taint; when it is back, remove that with `{}`",
+        retained_notes.push(text!(
+            "{source} keeps the taint; when it is back, remove that with {}",
             situation.cleanup_command()
         ));
         confirmations.push(node_off_confirmation(source));
@@ -138,12 +138,12 @@ fn add_taint_phase(
 }
 
 /// Notes on the side effects of the taint.
-fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Text> {
     let source = &member.node.meta.name;
     let mut notes = Vec::new();
     if let Some(since) = unreachable::last_heartbeat(situation, member.node) {
         let seconds = unreachable::unreachable_seconds(situation, since);
-        notes.push(format!("{source} has sent no heartbeat for {seconds} s"));
+        notes.push(text!("{source} has sent no heartbeat for {seconds} s"));
     }
 
     let taint = unreachable::taint();
@@ -161,9 +161,9 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
     let name = |pod: &StrandedPod| format!("{} in {}", pod.meta.name, pod.meta.namespace);
     let names: Vec<String> = evicted.iter().map(|pod| name(pod)).collect();
     notes.push(if names.is_empty() {
-        format!("the taint deletes no other pod on {source}")
+        text!("the taint deletes no other pod on {source}")
     } else {
-        format!(
+        text!(
             "the taint also deletes the other pods on {source} that do not tolerate it: {}",
             list(&names)
         )
@@ -173,7 +173,7 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
             .meta
             .controller()
             .filter(|owner| owner.kind == "StatefulSet")?;
-        Some(format!(
+        Some(text!(
             "{} belongs to statefulset/{}: it is recreated on another node if its volumes can be \
              reattached",
             name(pod),
@@ -187,7 +187,7 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Str
 fn undetachable_volumes_note(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
-) -> Option<String> {
+) -> Option<Text> {
     let unattached = member
         .reattached()
         .filter(|volume| member.attachment(situation, volume).is_none());
@@ -198,20 +198,20 @@ fn undetachable_volumes_note(
     if names.is_empty() {
         return None;
     }
-    Some(format!(
+    Some(text!(
         "{} cannot be detached from {source}: if the node still runs, its pod can still write",
         list(&names)
     ))
 }
 
 /// A warning that the member may have been the primary before, and would return as a second one.
-fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<String> {
+fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Text> {
     if situation.topology.has_failover_manager() {
         return None;
     }
     let primary = current_primary(situation, member)?;
     let pod_name = &member.row.pod;
-    Some(format!(
+    Some(text!(
         "stop here if somebody promoted {primary} by hand after {pod_name} had failed: there would \
          be a second primary"
     ))

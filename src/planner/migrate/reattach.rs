@@ -6,7 +6,7 @@ use super::{
     eviction_phase, fit, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
-use crate::phrase::list;
+use crate::phrase::{Text, list};
 use crate::plan::{self, AppliedWhen, Check, Effect, Outage, SetHas, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 
@@ -75,14 +75,16 @@ pub(super) fn plan_reattach(
 }
 
 /// A note on flags that only matter for copies.
-pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
+pub(super) fn ignored_flags_note(request: &Migrate) -> Option<Text> {
     let has_copy_flags = request.copy.image.is_some()
         || request.copy.bytes_per_second.is_some()
         || request.copy.verify_all;
     if !has_copy_flags {
         return None;
     }
-    Some("nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
+    Some(Text::from(
+        "nothing is copied: --helper-image, --bwlimit and --verify have no effect",
+    ))
 }
 
 /// Waits for the member on another node. Detaching is never forced: the old node might still write

@@ -16,7 +16,7 @@ use crate::model::{
     Claim, Code, Finding, Known, Needs, Node, NodeName, Objection, ObjectionKind, PodName, Role,
     Rule, Severity, Verdict,
 };
-use crate::phrase::{kubectl, list};
+use crate::phrase::{Text, kubectl, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Phase, PodIs,
     Relocation, Reversal, RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules,
@@ -54,13 +54,10 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
                     "pvc/{} is terminating: it is deleted with its pod",
                     claim.name()
                 );
-                Rule::Claim
-                    .permanent(measured)
-                    .limit(HAS_COPY)
-                    .hint(format!(
-                        "`{}` shows how to keep its data",
-                        situation.command("status", "")
-                    ))
+                Rule::Claim.permanent(measured).limit(HAS_COPY).hint(text!(
+                    "{} shows how to keep its data",
+                    situation.command("status", "")
+                ))
             }),
     );
 
@@ -477,7 +474,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
         relocation,
         Undo::PointOfNoReturn {
             by: Box::new(by),
-            why,
+            why: why.into(),
         },
     );
     let claims: Vec<_> = volumes.into_iter().map(|volume| volume.claim).collect();
@@ -618,25 +615,27 @@ fn notes(
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
     fill: &Rebuild,
-) -> Vec<String> {
+) -> Vec<Text> {
     let pod = &relocation.member;
     let unreplicated = unreplicated_data(situation, pod)
-        .map(|data| format!("{data}: that data stays only on its old volume"));
-    let mut notes: Vec<String> = unreplicated.into_iter().chain(fill.note.clone()).collect();
+        .map(|data| text!("{data}: that data stays only on its old volume"));
+    let mut notes: Vec<Text> = unreplicated
+        .into_iter()
+        .chain(fill.note.as_ref().map(Text::from))
+        .collect();
     if fill.clone.is_none() && fill.after.is_empty() && situation.topology.has_manual_roles() {
-        notes.push(format!(
+        notes.push(text!(
             "{pod} must start as a replica when its volumes are empty, which depends on its image \
              and configuration"
         ));
     }
 
     if !member.is_absent {
-        notes.push(format!(
+        notes.push(text!(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"
         ));
-        notes.push(
-            "the taints only keep new pods off a node; running pods are not affected".to_owned(),
-        );
+        notes
+            .push("the taints only keep new pods off a node; running pods are not affected".into());
         notes.extend(
             stays_cordoned_note(member)
                 .into_iter()
@@ -646,7 +645,7 @@ fn notes(
     notes
 }
 
-fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: bool) -> String {
+fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: bool) -> Text {
     let volumes: Vec<String> = relocation
         .claims
         .iter()
@@ -657,14 +656,19 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
         &[&situation.workload.meta.name, situation.namespace()],
     );
     let undo = if is_final {
-        String::new()
+        Text::default()
     } else {
-        format!("; until then, or the next change, `{undo}` restores the old volumes")
+        text!(
+            "; until then, or the next change, {} restores the old volumes",
+            undo
+        )
     };
     let pod = &relocation.member;
     let cleanup = situation.cleanup_command();
-    format!(
-        "the old data of {pod} stays on {} until `{cleanup}` deletes it{undo}",
-        list(&volumes)
+    text!(
+        "the old data of {pod} stays on {} until {} deletes it{}",
+        list(&volumes),
+        cleanup,
+        undo
     )
 }

@@ -2,7 +2,7 @@
 
 use super::{Destination, MemberVolumes, fit};
 use crate::model::{Node, NodeName, Objection, ObjectionKind, RELOCATION_TAINT, Rule};
-use crate::phrase::{agree, kubectl, list};
+use crate::phrase::{agree, kubectl, list, text};
 use crate::planner::Situation;
 
 /// Chooses the target: the node given with `--to`, or one with the fewest members, if possible
@@ -159,8 +159,8 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
             Rule::Claim
                 .permanent(measured)
                 .limit("there must be a volume to migrate")
-                .hint(format!(
-                    "use `{}` for pods without volumes",
+                .hint(text!(
+                    "use {} for pods without volumes",
                     kubectl("drain {}", &[&name])
                 )),
         );

@@ -6,7 +6,7 @@ use super::MemberVolumes;
 use crate::model::{
     Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict,
 };
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::ObjectRef;
 use crate::planner::Situation;
 
@@ -82,8 +82,8 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
             ready.reason
         );
         return objection(ObjectionKind::Transient, measured, rule).map(|objection| {
-            objection.hint(format!(
-                "fix {name}, or power it off: `{}`",
+            objection.hint(text!(
+                "fix {name}, or power it off: {}",
                 kubectl("describe node {}", &[&name])
             ))
         });

@@ -10,7 +10,7 @@ use crate::model::{
     AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource,
     Rule, Service, Snapshot, Verdict,
 };
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Plan, PodIs, RouteIs, Step,
     Timeout, Undo, When,
@@ -34,7 +34,7 @@ pub(in crate::planner) struct ClientRouting {
     /// The changes that a failover manager makes instead of steps.
     pub(in crate::planner) awaited: Vec<Check>,
     /// Notes for the plan.
-    pub(in crate::planner) notes: Vec<String>,
+    pub(in crate::planner) notes: Vec<Text>,
     /// A Service that selects the primary, if there is one.
     pub(in crate::planner) service: Option<String>,
     /// Refusals because Services could not be read, or would be reverted.
@@ -118,7 +118,7 @@ impl ClientRouting {
                 }
                 (Effect::Label { .. }, AppliedWhen::Idempotent) => false,
                 (Effect::ReplaceEndpoint { service, list, .. }, _) => {
-                    notes.push(format!(
+                    notes.push(text!(
                         "service/{service} uses the addresses in {list}: update them if nothing \
                          else does"
                     ));
@@ -205,7 +205,7 @@ pub(in crate::planner) fn plan_routing(
     let manifests: Vec<_> = manifest_notes(&services, &clients.steps).collect();
     // Each of those names its route.
     if routes.len() > manifests.len() {
-        clients.notes.push(format!(
+        clients.notes.push(text!(
             "clients connect through {}",
             crate::phrase::list(&routes)
         ));
@@ -224,22 +224,22 @@ pub(in crate::planner) fn plan_routing(
     clients
 }
 
-fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>) -> String {
+fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>) -> Text {
     let (name, from) = (
         &service.meta.name,
         from.map_or("the primary", |pod| pod.meta.name.as_str()),
     );
     match snapshot.gap(Resource::Endpoints) {
         Some(gap) => {
-            format!(
+            text!(
                 "service/{name} has no selector, and it is unknown whether it points to {from} \
                  ({})",
                 gap.why
             )
         }
-        None => format!(
-            "service/{name} has no selector and does not point to {from}: it is not changed"
-        ),
+        None => {
+            text!("service/{name} has no selector and does not point to {from}: it is not changed")
+        }
     }
 }
 
@@ -286,7 +286,7 @@ pub(in crate::planner) fn check_route(
     objections
 }
 
-fn select_by_name_hint(service: &Service, pod: &str) -> String {
+fn select_by_name_hint(service: &Service, pod: &str) -> Text {
     let Meta {
         name, namespace, ..
     } = &service.meta;
@@ -294,10 +294,13 @@ fn select_by_name_hint(service: &Service, pod: &str) -> String {
         "set selector service {} {}={} -n {}",
         &[name, &POD_NAME_LABEL, &pod, namespace],
     );
-    format!("select the pod by its name, also in the manifest: `{command}`")
+    text!(
+        "select the pod by its name, also in the manifest: {}",
+        command
+    )
 }
 
-fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
+fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text {
     let (name, namespace) = (
         format!("{}-rw", situation.workload.database_name()),
         situation.namespace(),
@@ -332,8 +335,9 @@ fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> String {
         "set selector service {} {}={} -n {}",
         &[&name, &POD_NAME_LABEL, &primary.meta.name, namespace],
     );
-    format!(
-        "create a Service for writes, and connect all writers to it first: `{create} && {select}`"
+    text!(
+        "create a Service for writes, and connect all writers to it first: {}",
+        create.and(select)
     )
 }
 
@@ -503,7 +507,7 @@ fn routes_to(effect: &Effect, primary: &PodName) -> bool {
 
 /// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be
 /// applied later.
-fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item = String> {
+fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item = Text> {
     steps.iter().filter_map(|step| {
         let Effect::SetServiceSelector {
             service: ObjectRef { name, uid },
@@ -526,12 +530,12 @@ fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item =
                 "if that has a manifest, select {to} there too: applying the old one stops writes"
             )
         };
-        Some(format!("clients connect through service/{name}; {risk}"))
+        Some(text!("clients connect through service/{name}; {risk}"))
     })
 }
 
 /// Notes on Services whose name suggests a connection pooler that was not queried.
-fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Item = String> {
+fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Item = Text> {
     let has_answered = |output: &&ProbeOutput| {
         output.id == POOLER_PROBE && matches!(output.answer, Answer::Ended { exit_code: 0, .. })
     };
@@ -551,7 +555,7 @@ fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Ite
         .filter(|name| name.split('-').any(|word| PROXIES.contains(&word)))
         .collect();
     poolers.into_iter().map(|name| {
-        format!(
+        text!(
             "service/{name} looks like a connection pooler: it may keep sessions to the old primary"
         )
     })
@@ -602,10 +606,7 @@ pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &P
 }
 
 /// A note on the client sessions that end.
-pub(in crate::planner) fn sessions_note(
-    situation: &Situation<'_>,
-    from: &PodName,
-) -> Option<String> {
+pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<Text> {
     let row = situation
         .database
         .rows
@@ -619,7 +620,7 @@ pub(in crate::planner) fn sessions_note(
         0 => String::new(),
         number => format!(", {number} idle in transaction, which is rolled back"),
     };
-    Some(format!(
+    Some(text!(
         "client sessions on {from} that must reconnect: {} ({} active{idle})",
         sessions.total(),
         sessions.active

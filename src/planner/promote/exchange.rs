@@ -11,7 +11,7 @@ use crate::engine::{FailedPrimary, Handover, MemberServer, OldPrimary, Promotion
 use crate::model::{
     Claim, ClaimTemplate, Node, Objection, PodManagement, PodName, Resource, Rule, Volume, Workload,
 };
-use crate::phrase::{bytes, kubectl};
+use crate::phrase::{Text, bytes, kubectl, text};
 use crate::plan::{
     AbsentMember, AppliedWhen, BoundVolume, Check, Effect, MemberIs, ObjectRef, OnFailure,
     OnInterruption, Outage, Phase, PodIs, Rebinding, ReboundClaim, SafeTo, SetHas, Step, Timeout,
@@ -165,7 +165,7 @@ impl<'a> Exchange<'a> {
                 );
                 return Err(Rule::Target
                     .permanent(measured)
-                    .hint(format!("expand it first: `{resize}`")));
+                    .hint(text!("expand it first: {}", resize)));
             }
             for (claim, volume) in [(own.claim, other.volume), (other.claim, own.volume)] {
                 if !claim
@@ -239,7 +239,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// The notes that say what happens, and why this way.
-    pub(super) fn notes(&self, is_failover: bool) -> Vec<String> {
+    pub(super) fn notes(&self, is_failover: bool) -> Vec<Text> {
         let Self {
             primary,
             candidate,
@@ -247,13 +247,13 @@ impl<'a> Exchange<'a> {
             delay,
             ..
         } = self;
-        let way = format!(
+        let way = text!(
             "{primary} stays the primary, and gets the volumes of {candidate}, because {reason}"
         );
         let delay = delay
             .iter()
             .filter(|_| !is_failover)
-            .map(|why| format!("{candidate} does not start again in this run ({why})"));
+            .map(|why| text!("{candidate} does not start again in this run ({why})"));
         std::iter::once(way).chain(delay).collect()
     }
 

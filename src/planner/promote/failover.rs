@@ -8,7 +8,7 @@ use crate::model::{
     ContainerName, Known, Node, NodeName, Objection, Pod, PodManagement, PodName, Resource, Rule,
     Service, Verdict, is_at,
 };
-use crate::phrase::{bytes, kubectl, list};
+use crate::phrase::{Text, bytes, kubectl, list, text};
 use crate::plan::{
     AbsentMember, AppliedWhen, BoundVolume, Check, Confirmation, Effect, HelperVolumes, MemberIs,
     NodeIs, ObjectRef, OnFailure, Phase, Plan, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
@@ -155,7 +155,7 @@ fn alternatives(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
     parts: &PlanParts<'_>,
-) -> Vec<String> {
+) -> Vec<Text> {
     let (pod, namespace) = (&failed.pod, situation.namespace());
     if !can_move(situation, failed) || situation.is_fenced(pod) {
         return Vec::new();
@@ -175,15 +175,17 @@ fn alternatives(
     );
     [
         has_node.then(|| {
-            format!(
+            text!(
                 "instead, to lose nothing, start {pod} on another node; writes wait for its volume \
-                 and its crash recovery: `{migrate}`"
+                 and its crash recovery: {}",
+                migrate
             )
         }),
         parts.promotion.limit_loss.as_ref().map(|_| {
-            format!(
+            text!(
                 "instead, to fail over only if nothing is lost, read its volume first; writes wait \
-                 for that: `{measure}`"
+                 for that: {}",
+                measure
             )
         }),
     ]
@@ -469,7 +471,7 @@ pub(in crate::planner) fn fence(
                 || Undo::NotNeeded {
                     why: "the StatefulSet recreates the pod".to_owned(),
                 },
-                |why| Undo::Impossible { why },
+                |why| Undo::Impossible { why: why.into() },
             ),
             timeout: Timeout::seconds(POD_STOP_SECONDS + u64::from(grace_seconds)),
         }
@@ -489,7 +491,10 @@ pub(in crate::planner) fn fence_phase(unfenced: &Phase, step: Step) -> Phase {
         phase.on_failure = OnFailure::RollBack;
     }
     if let Undo::Impossible { why } = &step.undo {
-        phase.undo.risks.push((Rule::StaleData, why.clone()));
+        phase
+            .undo
+            .risks
+            .push((Rule::StaleData, why.without_flags()));
     }
     phase.with([step])
 }
@@ -602,7 +607,7 @@ pub(in crate::planner) fn interim_notes(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
     parts: &PlanParts<'_>,
-) -> Vec<String> {
+) -> Vec<Text> {
     let to = &parts.candidate.name();
     if parts.exchange.is_some() {
         return still_running_note(failed)
@@ -614,7 +619,7 @@ pub(in crate::planner) fn interim_notes(
         .err()
         .filter(|_| failed.node_ready);
     let postponed =
-        postponed.map(|why| format!("{} does not start again in this run: {why}", failed.pod));
+        postponed.map(|why| text!("{} does not start again in this run: {why}", failed.pod));
     [
         still_running_note(failed),
         postponed,
@@ -627,9 +632,9 @@ pub(in crate::planner) fn interim_notes(
 }
 
 /// A note if the failed primary may still serve clients, although it does not respond to probes.
-fn still_running_note(failed: &FailedPrimary) -> Option<String> {
+fn still_running_note(failed: &FailedPrimary) -> Option<Text> {
     failed.server.as_ref().map(|_| {
-        format!(
+        text!(
             "the container of {} may still run: what clients commit there until it stops is not \
              counted",
             failed.pod
@@ -638,9 +643,9 @@ fn still_running_note(failed: &FailedPrimary) -> Option<String> {
 }
 
 /// A note if the fence cannot reach a primary, because its node may only be cut off.
-pub(super) fn cut_off_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
+pub(super) fn cut_off_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Text> {
     let (node, pod) = (silent_node(situation, failed)?, &failed.pod);
-    Some(format!(
+    Some(text!(
         "power off node/{node}: if it is only cut off, {pod} accepts writes from connected clients"
     ))
 }
@@ -663,9 +668,9 @@ fn awaited_member<'p>(
 }
 
 /// A note if the new primary would not be recreated while other members are down.
-fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<String> {
+fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<Text> {
     awaited_member(situation, to, &unresponsive(situation))
-        .map(|from| format!("do not delete pod/{to}: with OrderedReady, it would wait for {from}"))
+        .map(|from| text!("do not delete pod/{to}: with OrderedReady, it would wait for {from}"))
 }
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
@@ -894,10 +899,10 @@ pub(in crate::planner) fn unreachable_note(
     situation: &Situation<'_>,
     replica: &PodName,
     to: &PodName,
-) -> String {
+) -> Text {
     if situation.is_left_behind(replica) {
-        return format!(
-            "{replica} is left out, and may have data that {to} lacks: save it, then run `{}`",
+        return text!(
+            "{replica} is left out, and may have data that {to} lacks: save it, then run {}",
             kubectl(
                 "stateful rebuild {} -n {}",
                 &[replica, &situation.workload.meta.namespace]
@@ -905,10 +910,9 @@ pub(in crate::planner) fn unreachable_note(
         );
     }
     let set = &situation.workload.meta;
-    format!(
+    text!(
         "{replica} cannot be reached, and may have data that {to} lacks; when it is back and this \
-         run has ended, `{}` makes it replicate from {to}, unless it is ahead and must be \
-         re-cloned",
+         run has ended, {} makes it replicate from {to}, unless it is ahead and must be re-cloned",
         kubectl(
             "stateful promote {} --to {} -n {}",
             &[&set.name, to, &set.namespace]

@@ -26,7 +26,7 @@ use crate::model::{
     Code, Known, Objection, ObjectionKind, Overrides, Pod, PodName, Probe, Resource, Role, Rule,
     Severity, SyncState, Uid, Workload,
 };
-use crate::phrase::{bytes, kubectl, list};
+use crate::phrase::{Text, bytes, kubectl, list, text};
 use crate::plan::{Check, Goal, ObjectRef, Plan, Run, RunId, SafeTo, Timeout, Undo};
 use clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use exchange::Exchange;
@@ -494,8 +494,8 @@ fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
                 "a person must decide which one to keep: each may have writes that the others do \
                  not have",
             )
-            .hint(format!(
-                "`{}` compares them, and shows the command for each choice",
+            .hint(text!(
+                "{} compares them, and shows the command for each choice",
                 situation.command("status", "")
             ))),
     }
@@ -510,15 +510,15 @@ fn is_standby_cluster(situation: &Situation<'_>) -> bool {
 }
 
 /// The hint for an unresponsive primary.
-fn no_primary_hint(situation: &Situation<'_>) -> String {
+fn no_primary_hint(situation: &Situation<'_>) -> Text {
     if situation.engine.promoter.is_none() {
-        return format!(
-            "bring the primary back; `{}` shows what is wrong",
+        return text!(
+            "bring the primary back; {} shows what is wrong",
             situation.command("status", "")
         );
     }
-    format!(
-        "bring the primary back, or fail over: `{}` first measures how much data would be lost",
+    text!(
+        "bring the primary back, or fail over: {} first measures how much data would be lost",
         kubectl(
             "stateful promote {} -n {} --failover",
             &[
@@ -657,7 +657,7 @@ pub(super) fn check_queried(situation: &Situation<'_>) -> Option<Objection> {
         .iter()
         .find_map(|one| Some((&one.pod, one.obstacle.as_ref()?)))?;
     let measured = format!("{pod} cannot be queried: {obstacle}");
-    Some(Rule::NotQueried.permanent(measured).hint(format!(
+    Some(Rule::NotQueried.permanent(measured).hint(text!(
         "see what it lacks: {}",
         situation.command("status", "")
     )))
@@ -701,8 +701,8 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
                     row.role.why().unwrap_or_default()
                 ))
                 .limit("a member with an unknown role may accept writes")
-                .hint(format!(
-                    "`{}` shows how to bring it back, or to replace it",
+                .hint(text!(
+                    "{} shows how to bring it back, or to replace it",
                     situation.command("status", "")
                 ))
         })
@@ -728,7 +728,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
 }
 
 /// Completes the command of an operator with the primary and the replica that has the least lag.
-fn fill_in(situation: &Situation<'_>, command: &str) -> String {
+fn fill_in(situation: &Situation<'_>, command: &Text) -> Text {
     let replicas = situation
         .database
         .rows
@@ -754,7 +754,7 @@ fn fill_in(situation: &Situation<'_>, command: &str) -> String {
     ];
     values
         .into_iter()
-        .fold(command.to_owned(), |text, (name, value)| {
+        .fold(command.clone(), |text, (name, value)| {
             text.replace(
                 &format!("{{{name}}}"),
                 &value.unwrap_or_else(|| name.to_uppercase()),
@@ -773,8 +773,8 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
     };
     let rule = "pods must not be replaced during a promotion";
-    Some(Rule::Rollout.transient(measured).limit(rule).hint(format!(
-        "finish the rollout first with `{}`; --to-revision goes back",
+    Some(Rule::Rollout.transient(measured).limit(rule).hint(text!(
+        "finish the rollout first with {}; --to-revision goes back",
         situation.command("rollout", "")
     )))
 }
@@ -796,8 +796,9 @@ pub fn no_replica(situation: &Situation<'_>) -> Objection {
     );
     Rule::NoReplica
         .permanent("no replica of the primary is known to be a pod of this database")
-        .hint(format!(
-            "if one runs in another StatefulSet, join the two: `{annotate}`"
+        .hint(text!(
+            "if one runs in another StatefulSet, join the two: {}",
+            annotate
         ))
 }
 
@@ -961,13 +962,13 @@ fn explain_point_of_no_return(plan: &mut Plan) {
     };
     for step in plan.steps_mut() {
         if let Undo::PointOfNoReturn { why, .. } = &mut step.undo {
-            why.clone_from(&reason);
+            *why = Text::from(&reason);
         }
     }
 }
 
 /// Notes on the replicas that the plan does not attach to the new primary.
-fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodName) -> Vec<String> {
+fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodName) -> Vec<Text> {
     let outside = situation
         .topology
         .members_without_pod
@@ -977,7 +978,7 @@ fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodNa
     let outside = outside
         .filter(|_| situation.topology.has_manual_roles())
         .map(|name| {
-            format!(
+            text!(
                 "replica {name} is not a pod of the StatefulSet, and is not changed: make it \
                  replicate from {to}"
             )

@@ -170,7 +170,7 @@ pub(super) fn by_absence(situation: &Situation<'_>, parts: PlanParts<'_>) -> Vec
     };
     let fence = exchange::fence_step(situation, from);
     let undo = Undo::Impossible {
-        why: "the failover manager promotes another member".to_owned(),
+        why: "the failover manager promotes another member".into(),
     };
     let stop = Step {
         requires: handover.may_stop,

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, RunId, SetHas, Step,
     Timeout, Undo, UndoRules, When,
@@ -178,8 +178,9 @@ fn nothing_to_repair(
         .limit(format!("{pod} must be able to start"));
     Err(Refusal {
         operation: format!("{}, rejoin of {pod}", situation.display()),
-        objections: vec![objection.hint(format!(
-            "wait for that, or give {pod} a new volume: `{rebuild}`"
+        objections: vec![objection.hint(text!(
+            "wait for that, or give {pod} a new volume: {}",
+            rebuild
         ))],
     })
 }
@@ -302,8 +303,9 @@ fn check_comparable(
                 "{} has the volumes of the old primary, whose binary log has ended",
                 fenced.pod
             );
-            Rule::History.permanent(measured).hint(format!(
-                "give it a new volume, and keep the old one: `{rebuild}`"
+            Rule::History.permanent(measured).hint(text!(
+                "give it a new volume, and keep the old one: {}",
+                rebuild
             ))
         })
 }

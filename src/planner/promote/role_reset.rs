@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::analyze::facts::Row;
 use crate::model::{Authority, Objection, PodName, RoleVariable, Rule, Workload};
-use crate::phrase::{kubectl, list};
+use crate::phrase::{Text, kubectl, list, text};
 use crate::planner::Situation;
 
 /// Refuses if a template sets the roles. No declaration changes that.
@@ -86,10 +86,13 @@ pub(in crate::planner) fn check_persistent(
     )
 }
 
-pub(in crate::planner) fn declare_hint(set: &Workload) -> String {
+pub(in crate::planner) fn declare_hint(set: &Workload) -> Text {
     let annotate = kubectl(
         "annotate statefulset {} -n {} kubectl-stateful.io/keeps-role=true",
         &[&set.meta.name, &set.meta.namespace],
     );
-    format!("if it never changes the role of an existing member, declare that once: `{annotate}`")
+    text!(
+        "if it never changes the role of an existing member, declare that once: {}",
+        annotate
+    )
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::analyze::facts::Row;
 use crate::engine::{LeaderTransfer, Leadership, Transfer, TransferRequest};
 use crate::model::{Known, Objection, PodName, Role, Rule};
-use crate::phrase::list;
+use crate::phrase::{list, text};
 use crate::plan::{
     Check, Goal, OnFailure, OnInterruption, Outage, Phase, Plan, RunId, SafeTo, Step, Timeout, Undo,
 };
@@ -179,7 +179,7 @@ fn find_leader(situation: &Situation<'_>, request: &Promote) -> Result<PodName, 
         .leaders()
         .map(|member| &member.pod)
         .collect();
-    let status = format!("`{}` shows what is wrong", situation.command("status", ""));
+    let status = text!("{} shows what is wrong", situation.command("status", ""));
     found.extend(match (&leaders[..], &request.expected) {
         ([], _) => Some(check_queried(situation).unwrap_or_else(|| {
             let limit = format!(

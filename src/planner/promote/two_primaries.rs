@@ -14,7 +14,7 @@ use super::{
 use crate::analyze::facts::Row;
 use crate::engine::{FailedPrimary, MemberServer};
 use crate::model::{Objection, PodName, Rule};
-use crate::phrase::list;
+use crate::phrase::{list, text};
 use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, RunId, Step, Undo};
 use crate::planner::{Refusal, Situation};
 
@@ -81,7 +81,7 @@ pub(super) fn keep(
     let blocked = [blocked_members(situation, to), names.clone()].concat();
     let attach = engine_steps(situation, primary, (None, &blocked), false).unwrap_or_default();
     let notes = attach.objections.iter().map(|one| {
-        format!(
+        text!(
             "the replicas are not changed, and may need a `rebuild`: {}",
             one.measured
         )
@@ -208,7 +208,7 @@ fn irreversible(step: Step) -> Step {
     };
     Step {
         undo: Undo::Impossible {
-            why: format!("{member} would be a second primary again"),
+            why: text!("{member} would be a second primary again"),
         },
         ..step
     }

@@ -22,7 +22,7 @@ use super::promote::{check_queried, common_objections};
 use super::{Promote, Refusal, Situation};
 use crate::engine::{AcceptedLoss, EMPTY, Recovery};
 use crate::model::{NodeName, Objection, PodName, Rule, is_at};
-use crate::phrase::list;
+use crate::phrase::{list, text};
 use crate::plan::{Confirmation, Goal, ObjectRef, Plan, RunId};
 
 /// Whether a failover of this database is a recovery.
@@ -50,7 +50,7 @@ pub fn recover(
     let recovery = match situation.recovery() {
         Some(recovery) if needs_recovery(situation) => recovery,
         Some(_) | None => {
-            let status = format!("see `{}`", situation.command("status", ""));
+            let status = text!("see {}", situation.command("status", ""));
             return Err(refuse(vec![
                 Rule::Changed
                     .permanent("the cluster has a majority again")

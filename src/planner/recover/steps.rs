@@ -5,6 +5,7 @@ use crate::engine::{
     DataPlace, EMPTY, MemberServer, Rebuild, Recovering, Recovery, Rejoin, Start, Survivor,
 };
 use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
+use crate::phrase::{Text, text};
 use crate::plan::{
     AbsentMember, AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase,
     Plan, PodIs, Reversal, Step, Timeout, Undo,
@@ -173,11 +174,12 @@ pub(super) fn recover(
         }
     }
 
-    plan.notes.extend(start.note.clone());
+    plan.notes.extend(start.note.as_ref().map(Text::from));
     plan.interim_notes.extend(exchange.iter().map(|exchange| {
-        format!(
+        text!(
             "{name} gets the volumes of {}: {}",
-            first.owner, exchange.reason
+            first.owner,
+            exchange.reason
         )
     }));
 
@@ -361,7 +363,7 @@ fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&Po
             .collect(),
         undo: Undo::PointOfNoReturn {
             by,
-            why: "the fenced members would be a second cluster".to_owned(),
+            why: "the fenced members would be a second cluster".into(),
         },
         ..wait(
             "make sure that no other member can accept writes".to_owned(),

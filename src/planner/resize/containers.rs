@@ -12,6 +12,7 @@ use crate::model::{
     ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity,
     parse_quantity,
 };
+use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources,
     RunId, SetHas, Step, Timeout, Undo, UndoRules, WorkloadRef,
@@ -183,7 +184,7 @@ pub fn resize_containers(
         // During a later rollout, the pods could not be marked as updated.
         requires_if_finished: vec![updated.clone()],
         notes: vec![
-            "if the server has grown beyond its previous memory limit, it may be killed".to_owned(),
+            "if the server has grown beyond its previous memory limit, it may be killed".into(),
         ],
         ..UndoRules::default()
     };
@@ -232,7 +233,7 @@ pub fn resize_containers(
     .with_phases([pods, Phase::of(steps)]))
 }
 
-fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
+fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<Text> {
     let FixedSettings { memory, cpu } = situation.engine.fixed_settings;
     let settings: Vec<&str> = to
         .requests
@@ -245,10 +246,10 @@ fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
         None => "its manifest",
     };
     vec![
-        format!(
+        text!(
             "the server does not adjust these settings by itself: {}",
             settings.join(", ")
         ),
-        format!("set the same resources in {source}: applying the old ones restarts the pods"),
+        text!("set the same resources in {source}: applying the old ones restarts the pods"),
     ]
 }

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::fit::own_usage;
 use super::{claim_of, members, orphaned_claims};
 use crate::model::{Claim, Expansion, Objection, PodName, Resource, Rule, Verdict};
-use crate::phrase::{bytes, clause, kubectl, quantity};
+use crate::phrase::{bytes, clause, kubectl, quantity, text};
 use crate::plan::{
     Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized,
     RestartKind, RunId, Step, StorageChange, Timeout, Undo,
@@ -77,8 +77,8 @@ pub(super) fn check_claim(
             &claim.meta.namespace,
             &storage.volume.template,
         ];
-        format!(
-            "copy the data to new volumes: `{}`",
+        text!(
+            "copy the data to new volumes: {}",
             kubectl(&template, &words[..template.matches("{}").count()])
         )
     };
@@ -99,7 +99,7 @@ pub(super) fn check_claim(
                 bytes(requested),
                 clause(why)
             );
-            let hint = format!(
+            let hint = text!(
                 "fix that, or request less than the driver has refused, or {}",
                 copy(" --storage-class CLASS")
             );
@@ -154,7 +154,7 @@ pub(super) fn check_claim(
                 .iter()
                 .filter(|usage| usage.claim == claim.name());
             let hint = if usages.any(|usage| usage.is_node_disk(capacity)) {
-                format!(
+                text!(
                     "it is a directory that can use the whole disk of its node already; for more, \
                      {}",
                     copy(" --storage-class CLASS")
@@ -259,7 +259,7 @@ pub(in crate::planner) fn plan_expansion(
             .chain(measured)
             .collect();
         let undo = Undo::Impossible {
-            why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".to_owned(),
+            why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".into(),
         };
         let timeout = Timeout::seconds(
             EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()),
@@ -286,7 +286,7 @@ pub(in crate::planner) fn plan_expansion(
     Some(Plan {
         notes: unmounted
             .map(|claim| {
-                format!(
+                text!(
                     "the file system of pvc/{} grows when it is mounted",
                     claim.meta.name
                 )
@@ -294,7 +294,7 @@ pub(in crate::planner) fn plan_expansion(
             .collect(),
         interim_notes: vec![
             "only if the driver needs it, a second plan restarts the members in the order of roles"
-                .to_owned(),
+                .into(),
         ],
         phases: vec![Phase {
             on_failure: OnFailure::Close,

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::objections::{check_not_deleting, check_required_reads, check_rollout};
 use super::{Action, Restart, Schedule, Situation};
 use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
-use crate::phrase::{list, quantity};
+use crate::phrase::{Text, list, quantity, text};
 use crate::plan::{
     AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect,
     Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
@@ -129,8 +129,8 @@ pub(super) fn outline(
             if is_expansion {
                 let alternative = "--only-pvcs expands the volumes without the template";
                 objection.hint = Some(match objection.hint {
-                    Some(hint) => format!("{hint}; {alternative}"),
-                    None => alternative.to_owned(),
+                    Some(hint) => text!("{}; {alternative}", hint),
+                    None => alternative.into(),
                 });
             }
             objections.push(objection);
@@ -292,7 +292,13 @@ pub fn plan_recreation(
     }
 
     let why = "`resize` or `migrate` changes the volumes and the template again".to_owned();
-    let replace = step(RecreateStage::Replace, Undo::PointOfNoReturn { by, why });
+    let replace = step(
+        RecreateStage::Replace,
+        Undo::PointOfNoReturn {
+            by,
+            why: why.into(),
+        },
+    );
     let restore = step(
         RecreateStage::Restore,
         Undo::NotNeeded {
@@ -317,7 +323,7 @@ pub fn storage_notes(
     situation: &Situation<'_>,
     kind: RestartKind,
     storage: &StorageChange,
-) -> Vec<String> {
+) -> Vec<Text> {
     let set = situation.workload;
     let volume = &storage.volume;
     let is_skipped = |claim: &&Claim| {
@@ -328,14 +334,14 @@ pub fn storage_notes(
     let skipped = orphaned_claims(situation, storage)
         .into_iter()
         .filter(is_skipped);
-    let mut notes: Vec<String> = skipped
-        .map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name))
+    let mut notes: Vec<Text> = skipped
+        .map(|claim| text!("the orphaned pvc/{} is not changed", claim.meta.name))
         .collect();
     if kind == RestartKind::Migration {
         let finish = situation.cleanup_command();
-        notes.push(format!("old volumes are kept until `{finish}`"));
+        notes.push(text!("old volumes are kept until {}", finish));
         notes.extend(volume.class.iter().map(|class| {
-            format!("if the volumes of {class} are local, they pin the members to nodes")
+            text!("if the volumes of {class} are local, they pin the members to nodes")
         }));
     }
 
@@ -372,10 +378,10 @@ pub fn storage_notes(
             .filter(|owner| owner.is_gitops)
         {
             _ if storage.keeps_template => {
-                "the template is not changed: a new member gets a volume as before".to_owned()
+                "the template is not changed: a new member gets a volume as before".into()
             }
             Some(owner) if owner.reverts => {
-                format!(
+                text!(
                     "{}: set {field} in {}",
                     owner.title,
                     owner.instead.as_deref().unwrap_or("its source")
@@ -388,12 +394,10 @@ pub fn storage_notes(
                     }
                     Some(_) | None => String::new(),
                 };
-                format!(
-                    "Helm: set {volume} in the values{usual}; an upgrade with the old ones fails"
-                )
+                text!("Helm: set {volume} in the values{usual}; an upgrade with the old ones fails")
             }
             None => {
-                format!("if there is a manifest, set {field} there: applying the old one fails")
+                text!("if there is a manifest, set {field} there: applying the old one fails")
             }
         },
     );

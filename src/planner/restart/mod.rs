@@ -499,8 +499,8 @@ fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Object
             .hint(
                 owner
                     .restart
-                    .as_deref()
-                    .unwrap_or("use the restart of the operator"),
+                    .clone()
+                    .unwrap_or_else(|| "use the restart of the operator".into()),
             )
             .under(Rule::Operator)
     })

@@ -10,7 +10,7 @@ use crate::model::{
     ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Rule, STRATEGY_ANNOTATION,
     UpdateStrategy, Workload,
 };
-use crate::phrase::{kubectl, list};
+use crate::phrase::{Text, kubectl, list, text};
 use crate::plan::{
     self, AppliedWhen, Check, Effect, Goal, OnFailure, Plan, RestartKind, RunId, SetHas, Step,
     Timeout, Undo, When, WorkloadRef,
@@ -159,7 +159,7 @@ pub(super) fn plan(
         && restart.rolling.revert.is_some()
         && let Some(owner) = &situation.database.head.owner
     {
-        notes.push(format!(
+        notes.push(text!(
             "{} still has the other template: correct it there, too",
             owner.title
         ));
@@ -214,7 +214,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             let measured = format!(
                 "was changed to revision {revision} by another user or controller{reached}"
             );
-            let hint = format!("continue with `{}`", situation.command("rollout", ""));
+            let hint = text!("continue with {}", situation.command("rollout", ""));
             return Some(
                 refuse(
                     Rule::Changed,
@@ -361,10 +361,7 @@ fn check_same_revision(
         Rule::Rollout
             .permanent(measured)
             .limit("a restart does not change the revision of a pod")
-            .hint(format!(
-                "apply it with `{}`",
-                situation.command("rollout", "")
-            )),
+            .hint(text!("apply it with {}", situation.command("rollout", ""))),
     )
 }
 
@@ -432,11 +429,7 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
 
 /// The ways out if a member does not work with the new revision, and other members still have
 /// another one.
-pub(super) fn stuck_hint(
-    situation: &Situation<'_>,
-    restart: &Restart,
-    row: &Row,
-) -> Option<String> {
+pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row) -> Option<Text> {
     let set = situation.set_of(row.pod.as_str());
     let new = row
         .revision
@@ -452,7 +445,8 @@ pub(super) fn stuck_hint(
         "stateful rollout {} --to-revision {} -n {}",
         &[&set.meta.name, previous, &set.meta.namespace],
     );
-    Some(format!(
-        "correct the template and run `rollout` again, or go back with `{back}`"
+    Some(text!(
+        "correct the template and run `rollout` again, or go back with {}",
+        back
     ))
 }

@@ -6,6 +6,7 @@ use crate::analyze::{broken_reason, is_for_primary};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
 };
+use crate::phrase::text;
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
 use crate::planner::Situation;
 use crate::planner::checks;
@@ -99,7 +100,7 @@ pub(super) fn check_members(
         && let Some(split) =
             causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster))
     {
-        let hint = format!("`{status}` shows what to do");
+        let hint = text!("{} shows what to do", status);
         return vec![
             Rule::TwoPrimaries
                 .permanent(split.message())
@@ -127,7 +128,7 @@ pub(super) fn check_members(
         };
         let hint = match rollout::stuck_hint(situation, restart, row) {
             Some(hint) if is_broken => hint,
-            Some(_) | None => format!("wait, or find the cause with `{status}`"),
+            Some(_) | None => text!("wait, or find the cause with {}", status),
         };
         Some(Rule::MemberDown.objection(kind, why).hint(hint))
     };
@@ -274,8 +275,8 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         let status = situation.command("status", "");
         let objection = Rule::History
             .permanent(finding.message())
-            .limit(&finding.why);
-        found.push(objection.hint(format!("`{status}` shows what to do first")));
+            .limit(finding.why.without_flags());
+        found.push(objection.hint(text!("{} shows what to do first", status)));
     }
 
     let has_primary = situation.topology.primaries().next().is_some();

@@ -6,7 +6,7 @@ use super::objections::{self, check_data_kept, check_retention_policy, scale_dow
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule};
-use crate::phrase::{bytes, count, kubectl};
+use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo,
     SetHas, Step, Timeout, Undo, UndoRules, When,
@@ -89,8 +89,8 @@ pub fn scale_down(
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
-            format!(
-                "keeps the old volume pv/{}: `{}` deletes it",
+            text!(
+                "keeps the old volume pv/{}: {} deletes it",
                 volume.meta.name,
                 situation.cleanup_command()
             )
@@ -108,13 +108,14 @@ pub fn scale_down(
             (false, true) => "; the kept PVC needs --delete-pvcs",
             (false, false) => "; the kept PVC needs --allow split-brain or --delete-pvcs",
         };
-        notes.push(format!(
-            "add a member again with `{command}`, not with kubectl scale{flags}"
+        notes.push(text!(
+            "add a member again with {}, not with kubectl scale{flags}",
+            command
         ));
     }
 
     if request.to == 2 {
-        notes.extend(situation.engine.addition.note.map(str::to_owned));
+        notes.extend(situation.engine.addition.note.map(Text::from));
     }
     notes.extend(gitops::revert_notes(situation, request.to));
 
@@ -225,22 +226,22 @@ fn removal_phases(
     let is_no_replica = (to == 0 || row.role == Known::Value(Role::Detached))
         && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason {
-        Some(why) => Undo::Impossible { why },
+        Some(why) => Undo::Impossible { why: why.into() },
         None if check_retention_policy(situation).is_some() => Undo::Impossible {
-            why: format!(
+            why: text!(
                 "Kubernetes deletes the PVCs of {} (whenScaled: Delete)",
                 row.pod
             ),
         },
         None if is_no_replica && situation.topology.has_manual_roles() => Undo::Impossible {
-            why: format!("its template may start {} as a second primary", row.pod),
+            why: text!("its template may start {} as a second primary", row.pod),
         },
         None if row.role.value().is_none()
             && situation.topology.has_manual_roles()
             && request.overrides.allows(Rule::RoleUnconfirmed) =>
         {
             Undo::Impossible {
-                why: format!(
+                why: text!(
                     "the role of {} is unknown: it may start as a second primary",
                     row.pod
                 ),
@@ -396,14 +397,14 @@ pub(in crate::planner) fn delete_claim_step(
         applied_when: AppliedWhen::Observed(gone.clone()),
         ensures: vec![gone],
         undo: Undo::Impossible {
-            why: format!("the data of pvc/{} is deleted", claim.name),
+            why: text!("the data of pvc/{} is deleted", claim.name),
         },
         timeout: DELETE_CLAIM_TIMEOUT,
     })
 }
 
 /// A note on the client sessions that end.
-fn sessions_note(row: &Row) -> Option<String> {
+fn sessions_note(row: &Row) -> Option<Text> {
     let sessions = row
         .sessions
         .value()
@@ -415,7 +416,7 @@ fn sessions_note(row: &Row) -> Option<String> {
     } else {
         String::new()
     };
-    Some(format!("removing {} disconnects {ending}{busy}", row.pod))
+    Some(text!("removing {} disconnects {ending}{busy}", row.pod))
 }
 
 /// Notes on what happens to the PVCs of an ordinal.
@@ -424,7 +425,7 @@ fn claim_notes(
     row: &Row,
     removal: &Removal,
     request: &ScaleDown,
-) -> Vec<String> {
+) -> Vec<Text> {
     let running = matches!(row.state, PodState::Ready | PodState::NotReady(_));
     let reuse = match (&removal.stale_volume_reason, removal.drains_data, running) {
         (Some(why), _, _) => format!(", but {why}"),
@@ -438,7 +439,7 @@ fn claim_notes(
         if request.delete_pvcs {
             claim_deletion_note(claim, node)
         } else {
-            format!("keeps {}{reuse}", describe_claim(claim, node))
+            text!("keeps {}{reuse}", describe_claim(claim, node))
         }
     };
     own_claims(situation, row)
@@ -449,14 +450,14 @@ fn claim_notes(
 }
 
 /// A note on what is lost with a PVC.
-pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&NodeName>) -> String {
+pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&NodeName>) -> Text {
     let volume = match claim.reclaim_policy.as_deref() {
         Some("Retain") => "; its PV is kept (Retain)",
         Some(_) => " with its PV and all data",
         None if claim.volume.is_some() => ", and possibly its PV and all data",
         None => "",
     };
-    format!("deletes {}{volume}", describe_claim(claim, node))
+    text!("deletes {}{volume}", describe_claim(claim, node))
 }
 
 fn describe_claim(claim: &RowClaim, node: Option<&NodeName>) -> String {

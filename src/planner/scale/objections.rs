@@ -8,7 +8,7 @@ use crate::model::{
     ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind,
     Overrides, Part, Pdb, PodName, Resource, Role, Rule, Severity,
 };
-use crate::phrase::{bytes, count, kubectl};
+use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::planner::Situation;
 use crate::planner::objections::{
     check_autoscalers, check_not_deleting, check_required_reads, check_rollout,
@@ -37,8 +37,8 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             situation.workload.database_display()
         );
         let objection = Rule::Clusters.permanent(measured);
-        objections.push(objection.hint(format!(
-            "`{}` shows what to do",
+        objections.push(objection.hint(text!(
+            "{} shows what to do",
             situation.command("status", "")
         )));
     }
@@ -82,8 +82,8 @@ fn no_primary(situation: &Situation<'_>) -> Objection {
     Rule::NoPrimary
         .unknown("no member is known to be the primary")
         .limit("the member to be removed may have the newest data")
-        .hint(format!(
-            "bring the primary back first; `{}` shows what is wrong",
+        .hint(text!(
+            "bring the primary back first; {} shows what is wrong",
             situation.command("status", "")
         ))
 }
@@ -244,7 +244,7 @@ impl Members<'_, '_> {
     }
 
     /// How to make a remaining member the primary.
-    fn switchover_hint(&self, primary: &PodName) -> String {
+    fn switchover_hint(&self, primary: &PodName) -> Text {
         let hint = if self.replicas == 0 && !self.is_last() {
             "first make a member of another StatefulSet the primary".to_owned()
         } else {
@@ -259,7 +259,7 @@ impl Members<'_, '_> {
                 .engine
                 .leader_transfer
                 .hint()
-                .map_or(hint.clone(), |how| format!("{hint}: {how}"));
+                .map_or(hint.clone().into(), |how| text!("{hint}: {how}"));
         }
 
         if let Some(why) = crate::planner::promote::why_primary_stays(
@@ -267,12 +267,12 @@ impl Members<'_, '_> {
             primary,
             &Overrides::default(),
         ) {
-            return format!("keep {primary}, because a switchover is not possible: {why}");
+            return text!("keep {primary}, because a switchover is not possible: {why}");
         }
 
         let set = self.situation.workload;
-        format!(
-            "{hint}, with `{}`",
+        text!(
+            "{hint}, with {}",
             kubectl(
                 "stateful promote {} -n {} --to POD",
                 &[&set.meta.name, &set.meta.namespace]
@@ -452,8 +452,8 @@ pub(in crate::planner) fn check_data_kept(
             Rule::Claim
                 .permanent(measured)
                 .limit("PVCs are kept unless --delete-pvcs is set")
-                .hint(format!(
-                    "`{}` shows how to keep its data",
+                .hint(text!(
+                    "{} shows how to keep its data",
                     situation.command("status", "")
                 ))
         });
@@ -481,11 +481,21 @@ pub(in crate::planner) fn check_retention_policy(situation: &Situation<'_>) -> O
     if !deletes {
         return None;
     }
-    Some(Rule::ClaimsDeleted.permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
-        .hint(format!(
-            "keep them: `{}`, or delete them with --delete-pvcs",
-kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#, &[&set.meta.name, &set.meta.namespace])
-        )))
+    let retain = kubectl(
+        concat!(
+            "patch statefulset {} -n {} --type merge -p ",
+            r#"'{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#
+        ),
+        &[&set.meta.name, &set.meta.namespace],
+    );
+    Some(
+        Rule::ClaimsDeleted
+            .permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
+            .hint(text!(
+                "keep them: {}, or delete them with --delete-pvcs",
+                retain
+            )),
+    )
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
@@ -551,9 +561,9 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
                 .node_of(&row.pod)
                 .filter(|node| row.state == PodState::Terminating && situation.is_silent(node))
             {
-                Some(node) => objection.hint(format!(
-                    "only if node/{node} is off, remove the pod: `{}`",
-                    situation.force_deletion(&row.pod)
+                Some(node) => objection.hint(text!(
+                    "only if node/{node} is off, remove the pod: {}",
+                    situation.force_deletion(&row.pod).line()
                 )),
                 None => objection,
             },

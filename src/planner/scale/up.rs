@@ -10,7 +10,7 @@ use crate::engine::{Addition, AdditionRequest, FollowEmpty, OldVolume, Rebuild};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict,
 };
-use crate::phrase::list;
+use crate::phrase::{Text, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, Phase, Plan, RunId,
     SafeTo, SetHas, Step, Timeout, Undo, When,
@@ -105,7 +105,7 @@ pub fn scale_up(
         objections.extend(found);
         plan.interim_notes.extend(orphaned.iter().map(|orphan| {
             let reused = || {
-                format!(
+                text!(
                     "{pod} starts on pvc/{} with its old data",
                     orphan.claim.name
                 )
@@ -119,7 +119,7 @@ pub fn scale_up(
         if addition.after.is_empty()
             && let Some(command) = addition.manual_command
         {
-            plan.notes.push(format!(
+            plan.notes.push(text!(
                 "if {pod} does not join by itself, add it with `{command}`"
             ));
         }
@@ -150,7 +150,7 @@ fn fill(
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
     addition: &mut Addition,
-    notes: &mut Vec<String>,
+    notes: &mut Vec<Text>,
 ) -> bool {
     let (before, clone, after, note) = match helper::plan_fill(situation, &member.name) {
         Rebuild {
@@ -190,7 +190,7 @@ fn fill(
     addition
         .objections
         .retain(|objection| objection.rule != Rule::SelfJoin);
-    notes.extend(note);
+    notes.extend(note.map(Text::from));
     addition.before.extend(before.into_iter().chain(steps));
     addition.after.extend(helper::once(
         [ready]
@@ -260,7 +260,7 @@ fn add_phases(
     }));
 
     let undo = Undo::Impossible {
-        why: format!("{pod} may have data or a vote; `scale-down` removes it"),
+        why: text!("{pod} may have data or a vote; `scale-down` removes it"),
     };
     let scale = Step::observed(
         Effect::SetReplicas { from, to },

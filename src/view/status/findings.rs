@@ -126,7 +126,7 @@ impl Block<'_> {
                 PLAIN,
             );
         }
-        self.line("", &cause.why, DIM);
+        self.line("", &cause.why.render(&self.screen.flags), DIM);
         // A run does not record what was there before it.
         let link = if is_running_change(cause) {
             "meanwhile: "
@@ -146,7 +146,12 @@ impl Block<'_> {
             self.line(link, &summarise(others), DIM);
         }
         if let Some(next) = &cause.next {
-            paragraph::command(self.out, indent, &next.to_string(), self.screen);
+            paragraph::command(
+                self.out,
+                indent,
+                &next.line().render(&self.screen.flags),
+                self.screen,
+            );
         }
         // A note needs no action.
         for option in cause
@@ -154,9 +159,14 @@ impl Block<'_> {
             .iter()
             .filter(|_| is_wide || cause.severity != Severity::Note)
         {
-            self.line("- ", &option.action, PLAIN);
+            self.line("- ", &option.action.render(&self.screen.flags), PLAIN);
             if let Some(command) = &option.command {
-                paragraph::command(self.out, indent + 2, &command.to_string(), self.screen);
+                paragraph::command(
+                    self.out,
+                    indent + 2,
+                    &command.line().render(&self.screen.flags),
+                    self.screen,
+                );
             }
         }
     }

@@ -54,7 +54,7 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
                 layout,
                 &Screen {
                     colour: false,
-                    ..*screen
+                    ..screen.clone()
                 },
             );
             // The prompt takes a row.

@@ -2,7 +2,7 @@
 
 use crate::analyze::facts::{PodState, Row, Safe};
 use crate::analyze::report::Report;
-use crate::model::Subject;
+use crate::model::{Command, Subject};
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{DIM, PLAIN};
 use crate::view::{Layout, Screen, Width, text};
@@ -18,7 +18,7 @@ pub(super) struct Notes<'a> {
 #[derive(PartialEq)]
 struct Note<'a> {
     why: &'a str,
-    next: Option<&'a str>,
+    next: Option<&'a Command>,
 }
 
 impl<'a> Notes<'a> {
@@ -105,7 +105,7 @@ impl<'a> Notes<'a> {
             .write(out, screen);
             // Below a healthy database, a command reads as advice.
             if let Some(next) = note.next.filter(|_| layout.width == Width::Wide) {
-                paragraph::command(out, indent, next, screen);
+                paragraph::command(out, indent, &next.line().render(&screen.flags), screen);
             }
         }
     }

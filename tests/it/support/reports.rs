@@ -24,7 +24,13 @@ pub(crate) fn healthy() -> Report {
             safe: Safe::No(vec![blocker(
                 Rule::Primary,
                 "primary: writes stop until another member is promoted",
-                Some("kubectl stateful promote db -n shop"),
+                Some(Command::plugin(
+                    &"shop".into(),
+                    Request::Promote {
+                        database: "db".into(),
+                        to: None,
+                    },
+                )),
             )]),
             ..row("db", 0)
         },
@@ -369,9 +375,9 @@ pub(crate) fn claim(name: &str) -> RowClaim {
     }
 }
 
-pub(crate) fn blocker(rule: Rule, why: &str, next: Option<&str>) -> Objection {
+pub(crate) fn blocker(rule: Rule, why: &str, next: Option<Command>) -> Objection {
     Objection {
-        next: next.map(str::to_owned),
+        next: next.map(Box::new),
         ..rule.transient(why)
     }
 }

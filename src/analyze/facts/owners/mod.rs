@@ -5,6 +5,7 @@ mod operators;
 
 use super::Owner;
 use crate::model::{Meta, Workload};
+use crate::phrase::Text;
 pub use operators::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 
 pub(crate) fn of(workload: &Workload) -> Option<Owner> {
@@ -70,7 +71,9 @@ fn detect_stolon(workload: &Workload, deployer: Option<Owner>) -> Option<Owner> 
     if !labels.any(|labels| labels.get(key).is_some_and(|found| found == value)) {
         return deployer;
     }
-    let switch = Some("run `stolonctl failkeeper KEEPER` to promote another keeper".to_owned());
+    let switch = Some(Text::from(
+        "run `stolonctl failkeeper KEEPER` to promote another keeper",
+    ));
     Some(match deployer {
         Some(owner) => Owner {
             title: format!("stolon, deployed by {}", owner.title),

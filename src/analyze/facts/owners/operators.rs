@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analyze::facts::Owner;
 use crate::model::{Meta, Pod, is_name};
-use crate::phrase::kubectl;
+use crate::phrase::{CommandLine, Text, ToText, kubectl, text};
 
 struct Operator {
     title: &'static str,
@@ -20,18 +20,39 @@ struct Operator {
     /// How to switch the primary over, if the operator chooses it: from its documentation, or else
     /// from its source. The planner fills in `{primary}`, `{candidate}`, its `{ordinal}` and its
     /// StatefulSet as `{instance}`.
-    switch: Option<&'static str>,
-    /// How to make it restart the members, from its documentation; `{}` is the custom resource.
-    restart: &'static str,
+    switch: Option<fn() -> Text>,
+    /// How to make it restart the members, from its documentation. Takes the custom resource.
+    restart: fn(&str) -> Text,
     /// The field for the volumes, from its documentation.
     volumes: &'static str,
 }
 
-const PGO_SWITCHOVER: &str = concat!(
-    r#"`kubectl patch postgrescluster {name} -n {namespace} --type merge -p '{"spec":{"patroni":{"switchover":{"enabled":true,"#,
-    r#""targetInstance":"{instance}"}}}}' && kubectl annotate postgrescluster {name} -n {namespace} --overwrite "#,
-    r#"postgres-operator.crunchydata.com/trigger-switchover="$(date)"`"#,
-);
+fn pgo_switchover() -> Text {
+    let enable = patch(
+        "postgrescluster",
+        r#"{"patroni":{"switchover":{"enabled":true,"targetInstance":"{instance}"}}}"#,
+    );
+    let trigger = kubectl(
+        "annotate postgrescluster {name} -n {namespace} --overwrite \
+         postgres-operator.crunchydata.com/trigger-switchover=\"$(date)\"",
+        &[],
+    );
+    enable.and(trigger).to_text()
+}
+
+/// Changes the `spec` of the custom resource.
+fn patch(kind: &str, spec: &str) -> CommandLine {
+    CommandLine::new(format!(
+        r#"patch {kind} {{name}} -n {{namespace}} --type merge -p '{{"spec":{spec}}}'"#
+    ))
+}
+
+fn rollout_restart(resource: &str) -> Text {
+    text!(
+        "run {} on the StatefulSet of {resource}",
+        kubectl("rollout restart", &[])
+    )
+}
 
 const OPERATORS: &[Operator] = &[
     Operator {
@@ -41,11 +62,12 @@ const OPERATORS: &[Operator] = &[
         labels: Some(("application=spilo", "cluster-name")),
         instead: "numberOfInstances of {}",
         only_grows: false,
-        switch: Some(
-            "`kubectl exec {primary} -n {namespace} -c postgres -- patronictl switchover \
-             --candidate {candidate} --force`",
-        ),
-        restart: "change an annotation in spec.podAnnotations of {}",
+        switch: Some(|| {
+            kubectl("exec {primary} -n {namespace} -c postgres", &[])
+                .followed_by("-- patronictl switchover --candidate {candidate} --force")
+                .to_text()
+        }),
+        restart: |resource| text!("change an annotation in spec.podAnnotations of {resource}"),
     },
     Operator {
         title: "Crunchy PGO",
@@ -58,8 +80,10 @@ const OPERATORS: &[Operator] = &[
         // Each member has its own StatefulSet.
         instead: "replicas of its instance set in {}",
         only_grows: false,
-        switch: Some(PGO_SWITCHOVER),
-        restart: "change an annotation in spec.metadata.annotations of {}",
+        switch: Some(pgo_switchover),
+        restart: |resource| {
+            text!("change an annotation in spec.metadata.annotations of {resource}")
+        },
     },
     Operator {
         title: "cass-operator",
@@ -72,7 +96,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.size of {}, or of the K8ssandraCluster that manages it",
         only_grows: false,
         switch: None,
-        restart: "create a CassandraTask with the command restart for {}",
+        restart: |resource| text!("create a CassandraTask with the command restart for {resource}"),
     },
     Operator {
         title: "ECK",
@@ -85,7 +109,9 @@ const OPERATORS: &[Operator] = &[
         instead: "the count of its nodeSet in {}",
         only_grows: false,
         switch: None,
-        restart: "change an annotation in the podTemplate of each nodeSet in {}",
+        restart: |resource| {
+            text!("change an annotation in the podTemplate of each nodeSet in {resource}")
+        },
     },
     Operator {
         title: "MySQL Operator",
@@ -94,12 +120,16 @@ const OPERATORS: &[Operator] = &[
         labels: Some(("mysql.oracle.com/cluster", "mysql.oracle.com/cluster")),
         instead: "spec.instances of {}",
         only_grows: false,
-        switch: Some(
-            "the operator has no switchover, and follows the group: `kubectl exec {candidate} -n \
-             {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT \
-             group_replication_set_as_primary(@@server_uuid)'`",
-        ),
-        restart: "change an annotation in spec.podAnnotations of {}",
+        switch: Some(|| {
+            let command = kubectl("exec {candidate} -n {namespace} -c mysql", &[]).followed_by(
+                "-- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'",
+            );
+            text!(
+                "the operator has no switchover, and follows the group: {}",
+                command
+            )
+        }),
+        restart: |resource| text!("change an annotation in spec.podAnnotations of {resource}"),
     },
     Operator {
         title: "MOCO",
@@ -111,11 +141,14 @@ const OPERATORS: &[Operator] = &[
         )),
         instead: "spec.replicas of {}",
         only_grows: true,
-        switch: Some(
-            "MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} \
-             --overwrite moco.cybozu.com/demote=true`",
-        ),
-        restart: "change an annotation in spec.podTemplate of {}",
+        switch: Some(|| {
+            let command = kubectl(
+                "annotate pod {primary} -n {namespace} --overwrite moco.cybozu.com/demote=true",
+                &[],
+            );
+            text!("MOCO chooses the candidate: {}", command)
+        }),
+        restart: |resource| text!("change an annotation in spec.podTemplate of {resource}"),
     },
     Operator {
         title: "mariadb-operator",
@@ -124,10 +157,14 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.replicas of {}",
         only_grows: false,
-        switch: Some(
-            r#"`kubectl patch mariadb {name} -n {namespace} --type merge -p '{"spec":{"replication":{"primary":{"podIndex":{ordinal}}}}}'`; with Galera, write galera for replication"#,
-        ),
-        restart: "change an annotation in spec.podMetadata of {}",
+        switch: Some(|| {
+            let command = patch(
+                "mariadb",
+                r#"{"replication":{"primary":{"podIndex":{ordinal}}}}"#,
+            );
+            text!("{}; with Galera, write galera for replication", command)
+        }),
+        restart: |resource| text!("change an annotation in spec.podMetadata of {resource}"),
     },
     Operator {
         title: "Kubegres",
@@ -136,10 +173,17 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.replicas of {}",
         only_grows: false,
-        switch: Some(
-            r#"it has only a failover, which deletes {primary} without waiting for its replicas: stop the writers, then run `kubectl patch kubegres {name} -n {namespace} --type merge -p '{"spec":{"failover":{"promotePod":"{candidate}"}}}'`"#,
-        ),
-        restart: "it documents no restart: delete the pods of {} one at a time",
+        switch: Some(|| {
+            let command = patch("kubegres", r#"{"failover":{"promotePod":"{candidate}"}}"#);
+            text!(
+                "it has only a failover, which deletes {{primary}} without waiting for its \
+                 replicas: stop the writers, then run {}",
+                command
+            )
+        }),
+        restart: |resource| {
+            text!("it documents no restart: delete the pods of {resource} one at a time")
+        },
     },
     Operator {
         title: "Percona Operator for MySQL",
@@ -148,11 +192,14 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.mysql.size of {}",
         only_grows: false,
-        switch: Some(
-            "it documents no switchover; it chooses another primary after `kubectl delete pod \
-             {primary} -n {namespace}`",
-        ),
-        restart: "run `kubectl rollout restart` on the StatefulSet of {}",
+        switch: Some(|| {
+            let command = kubectl("delete pod {primary} -n {namespace}", &[]);
+            text!(
+                "it documents no switchover; it chooses another primary after {}",
+                command
+            )
+        }),
+        restart: rollout_restart,
     },
     Operator {
         title: "Percona XtraDB Cluster operator",
@@ -161,11 +208,15 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.pxc.size of {}",
         only_grows: false,
-        switch: Some(
-            "it has no switchover: its proxy writes to the first member, unless that has `SET \
-             GLOBAL pxc_maint_mode = 'MAINTENANCE'`",
-        ),
-        restart: "it documents no restart: delete the pods of {} one at a time",
+        switch: Some(|| {
+            Text::from(
+                "it has no switchover: its proxy writes to the first member, unless that has `SET \
+                 GLOBAL pxc_maint_mode = 'MAINTENANCE'`",
+            )
+        }),
+        restart: |resource| {
+            text!("it documents no restart: delete the pods of {resource} one at a time")
+        },
     },
     Operator {
         title: "OpsTree Redis operator",
@@ -174,11 +225,15 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.clusterSize of {}",
         only_grows: false,
-        switch: Some(
-            "it has no switchover; if a RedisSentinel monitors {name}, run `SENTINEL FAILOVER` \
-             there, which can lose the last writes",
-        ),
-        restart: "it documents no restart: delete the pods of {} one at a time",
+        switch: Some(|| {
+            Text::from(
+                "it has no switchover; if a RedisSentinel monitors {name}, run `SENTINEL FAILOVER` \
+                 there, which can lose the last writes",
+            )
+        }),
+        restart: |resource| {
+            text!("it documents no restart: delete the pods of {resource} one at a time")
+        },
     },
     Operator {
         title: "OpsTree Redis operator",
@@ -187,11 +242,14 @@ const OPERATORS: &[Operator] = &[
         labels: None,
         instead: "spec.clusterSize of {}",
         only_grows: false,
-        switch: Some(
-            "it has no switchover, and follows the cluster: `kubectl exec {candidate} -n \
-             {namespace} -- redis-cli CLUSTER FAILOVER`",
-        ),
-        restart: "it documents no restart: delete the pods of {} one at a time",
+        switch: Some(|| {
+            let command = kubectl("exec {candidate} -n {namespace}", &[])
+                .followed_by("-- redis-cli CLUSTER FAILOVER");
+            text!("it has no switchover, and follows the cluster: {}", command)
+        }),
+        restart: |resource| {
+            text!("it documents no restart: delete the pods of {resource} one at a time")
+        },
     },
     Operator {
         title: "RabbitMQ cluster operator",
@@ -201,7 +259,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.replicas of {}",
         only_grows: true,
         switch: None,
-        restart: "run `kubectl rollout restart` on the StatefulSet of {}",
+        restart: rollout_restart,
     },
     Operator {
         title: "CockroachDB operator",
@@ -211,7 +269,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.nodes of {}",
         only_grows: false,
         switch: None,
-        restart: "annotate {} with crdb.io/restarttype=Rolling",
+        restart: |resource| text!("annotate {resource} with crdb.io/restarttype=Rolling"),
     },
 ];
 
@@ -224,7 +282,7 @@ pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
 
 /// The clusters among these pods that run without a StatefulSet, each with the command to use.
 /// `name` selects one.
-pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String> {
+pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<Text> {
     let mut hints = BTreeSet::new();
     for (title, label, command) in PODS_ONLY_OPERATORS {
         let clusters = pods
@@ -233,8 +291,8 @@ pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String>
         for (cluster, namespace) in
             clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster))
         {
-            hints.insert(format!(
-                "{title} runs {cluster} without a StatefulSet: `{}`",
+            hints.insert(text!(
+                "{title} runs {cluster} without a StatefulSet: {}",
                 kubectl(command, &[cluster, namespace])
             ));
         }
@@ -259,7 +317,7 @@ fn by_owner(meta: &Meta) -> Option<Owner> {
             title: format!("{} {}", owner.kind, owner.name),
             by: by.clone(),
             instead: Some(format!("{}/{}", owner.kind.to_lowercase(), owner.name)),
-            switch: Some(format!("use the switchover of {}", owner.kind)),
+            switch: Some(text!("use the switchover of {}", owner.kind)),
             reverts: true,
             ..Owner::default()
         },
@@ -292,16 +350,14 @@ impl Operator {
         Owner {
             title: self.title.to_owned(),
             by,
-            restart: resource
-                .as_ref()
-                .map(|resource| self.restart.replace("{}", resource)),
+            restart: resource.as_ref().map(|resource| (self.restart)(resource)),
             volumes: resource
                 .as_ref()
                 .map(|resource| format!("{} of {resource}", self.volumes)),
             instead: resource.map(|resource| self.instead.replace("{}", &resource)),
             only_grows: self.only_grows,
             switch: self.switch.map(|how| {
-                how.replace(
+                how().replace(
                     "{name}",
                     name.filter(|name| is_name(name))
                         .map_or("NAME", String::as_str),

@@ -8,6 +8,7 @@ use crate::model::{
     Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy,
     Verb,
 };
+use crate::phrase::text;
 use crate::{engines, phrase};
 
 /// The first ordinal that is updated: the partition counts from the StatefulSet's first ordinal.
@@ -186,7 +187,10 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     .option(format!("if the new template is the cause, {action}"), back);
     Some(match command {
         Some(command) => finding.option(
-            format!("after you have corrected the template, run `{command}`"),
+            text!(
+                "after you have corrected the template, run {}",
+                command.line()
+            ),
             None,
         ),
         None => finding.remedy(delete("after the template is corrected")),

@@ -9,7 +9,7 @@ use crate::engines::mysql::history::Gtids;
 use crate::engines::mysql::probed_pod::{ProbedPods, source};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule};
-use crate::phrase::few;
+use crate::phrase::{Text, few, text};
 
 /// Returns all objections against the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -292,7 +292,7 @@ pub(super) fn check_versions<'c>(
 }
 
 /// Returns the notes of the plan.
-pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
+pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let from = &switchover.from.pod.name;
     let mut notes = Vec::new();
     if switchover.primary.is_mariadb() {
@@ -301,7 +301,7 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
             .privileged_users
             .as_ref()
             .map(|users| format!(" (connected now: {users})"));
-        notes.push(format!(
+        notes.push(text!(
             "read_only does not apply to privileged users{}, so new transactions on {from} are \
              read-only during the switchover; afterwards these users must connect through a \
              Service, or they write to a replica",
@@ -310,7 +310,7 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
         notes.push(
             "MariaDB does not persist read_only: after a restart, the value in the configuration \
              of the pod applies"
-                .to_owned(),
+                .into(),
         );
     }
 

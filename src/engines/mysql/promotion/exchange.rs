@@ -18,7 +18,7 @@ use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, PodName, Rule, Workload};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Undo};
 
 /// Returns why no replica can be promoted in its own pod, with its current configuration.
@@ -81,7 +81,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
     Promotion::unless_refused(objections(switchover), || Promotion {
         summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
         interim_notes: vec![
-            "tables with ENGINE=MEMORY are empty afterwards, as after any restart".to_owned(),
+            "tables with ENGINE=MEMORY are empty afterwards, as after any restart".into(),
         ],
         before: vec![steps::save_credentials(to, to, "its next volumes")],
         fence: [stop_writes(from, candidate)]
@@ -198,9 +198,10 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
             "stateful rebuild {} -n {}",
             &[&member.pod.name, &request.workload.meta.namespace],
         );
-        format!(
-            "{} lacks transactions that are in no binary log, and stays behind until `{command}`",
-            member.pod.name
+        text!(
+            "{} lacks transactions that are in no binary log, and stays behind until {}",
+            member.pod.name,
+            command
         )
     };
 
@@ -363,7 +364,7 @@ fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
     });
     let undo = Undo::PointOfNoReturn {
         by,
-        why: format!("the volumes of {name} go to the primary"),
+        why: text!("the volumes of {name} go to the primary"),
     };
     let effect = to.command(
         format!("make the data of {name} that of the primary"),

@@ -22,7 +22,7 @@ use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Known, Objection, Probe, Rule, is_at};
-use crate::phrase::{count, kubectl};
+use crate::phrase::{count, kubectl, text};
 use crate::plan::{Step, Timeout};
 
 /// The ID of the probe for unreplicated transactions.
@@ -67,15 +67,17 @@ impl Failover<'_> {
         if !self.candidate.is_group_member() {
             return None;
         }
-        Some(Promotion::none(
-            "Group Replication elects a new primary by itself as long as a majority of members is \
-             online",
-            "a majority is online, or it is not known which members are",
-            Some(
-                "if the group has lost its majority, `kubectl stateful status` prints the command \
-                 that recovers it",
-            ),
-        ))
+        let objection = Rule::Unsupported
+            .permanent(
+                "Group Replication elects a new primary by itself as long as a majority of members \
+                 is online",
+            )
+            .limit("a majority is online, or it is not known which members are")
+            .hint(text!(
+                "if the group has lost its majority, {} prints the command that recovers it",
+                kubectl("stateful status", &[])
+            ));
+        Some(Promotion::refused(vec![objection]))
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
@@ -276,10 +278,11 @@ impl Failover<'_> {
                 "stateful rebuild {} -n {}",
                 &[&from, &self.request.workload.meta.namespace],
             );
-            format!(
+            text!(
                 "{from} restarts read-only with {} that {name} does not have, and cannot replicate \
-                 before `{rebuild}`",
-                transactions(number)
+                 before {}",
+                transactions(number),
+                rebuild
             )
         });
         let mut notes = Vec::from_iter(rejoin_note);
@@ -289,14 +292,14 @@ impl Failover<'_> {
             &self.siblings,
         ));
         if self.candidate.is_mariadb() {
-            notes.push(format!(
+            notes.push(text!(
                 "read_only does not apply to privileged users: if they reach {from} again, {name} \
                  does not get their writes"
             ));
         }
 
         if let Some(events) = &self.candidate.events {
-            notes.push(format!(
+            notes.push(text!(
                 "enable the scheduled events on {name} afterwards, and disable them on {from}: \
                  {events}"
             ));
@@ -306,7 +309,7 @@ impl Failover<'_> {
         let mut interim_notes = Vec::new();
         if saves_credentials {
             before.push(steps::save_credentials(to, to, from));
-            interim_notes.push(format!(
+            interim_notes.push(text!(
                 "the replication credentials of {name} are saved in its data directory until \
                  {from} rejoins"
             ));

@@ -7,6 +7,7 @@ use crate::engine::condition::Condition;
 use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule, Verdict};
+use crate::phrase::{kubectl, text};
 use crate::plan::Step;
 
 /// Returns the steps that are missing; `None` if a member does not respond, and for Group
@@ -55,7 +56,10 @@ pub(in crate::engines::mysql) fn repair(
             .collect();
         repair.promote.push(Step {
             requires,
-            ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
+            ..steps::make_writable(
+                to,
+                text!("switch over with {}", kubectl("stateful promote", &[])),
+            )
         });
     } else if request.has_leftovers && primary.is_mariadb() {
         repair.after.push(steps::unfence(to));
@@ -97,7 +101,7 @@ pub(in crate::engines::mysql) fn repair(
                         .difference(primary)
                         .is_some_and(|own| !own.is_empty()) =>
             {
-                repair.notes.push(format!(
+                repair.notes.push(text!(
                     "{replica} stays detached until its `rebuild`: it has transactions that {name} \
                      does not have"
                 ));
@@ -118,7 +122,7 @@ pub(in crate::engines::mysql) fn repair(
     if let Some(fenced) = request.fenced {
         let replica = with_credentials.map(|(other, _)| *other);
         repair.rejoin = Some(rejoin(fenced, to, primary, replica));
-        repair.interim_notes.push(format!(
+        repair.interim_notes.push(text!(
             "{} cannot discard transactions: if it has unreplicated ones, it stays read-only until \
              its `rebuild`",
             fenced.pod

@@ -7,6 +7,7 @@ use crate::engine::MemberServer;
 use crate::engines::mysql::semi_sync::{self, Flag};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule};
+use crate::phrase::{Text, text};
 
 /// Boolean system variables, each with its new value.
 pub(super) type Flags = Vec<(&'static str, bool)>;
@@ -75,13 +76,13 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// Describes the semi-synchronous replication of the new primary.
-pub(super) fn note(switchover: &Switchover<'_>) -> Option<String> {
+pub(super) fn note(switchover: &Switchover<'_>) -> Option<Text> {
     if !is_enabled(switchover) {
         return None;
     }
     let (required, available) = ack_counts(switchover);
     let to = &switchover.request.candidate.pod.name;
-    Some(format!(
+    Some(text!(
         "commits on {to} wait for {required} of {available} replicas (semi-synchronous)"
     ))
 }
@@ -139,7 +140,7 @@ pub(super) fn failover_note(
     to: &str,
     candidate: &Server,
     siblings: &[(&MemberServer, &Server)],
-) -> Option<String> {
+) -> Option<Text> {
     let source = semi_sync::source_flag(candidate);
     let replica = semi_sync::replica_flag(candidate);
     let required = semi_sync::required_acks(candidate);
@@ -152,8 +153,8 @@ pub(super) fn failover_note(
             "commits on {to} do not wait for replicas, even if they did on the old primary"
         );
         return Some(match source {
-            Some(flag) => format!("{description} ({} is off)", flag.name),
-            None => description,
+            Some(flag) => text!("{description} ({} is off)", flag.name),
+            None => description.into(),
         });
     }
 
@@ -162,14 +163,14 @@ pub(super) fn failover_note(
          {available})"
     );
     if available >= required {
-        return Some(note);
+        return Some(note.into());
     }
 
     let timeout = match semi_sync::timeout_ms(candidate) {
         Some(ms) => format!("{} s", ms / 1000),
         None => "the configured timeout".to_owned(),
     };
-    Some(format!(
+    Some(text!(
         "{note}: commits block for {timeout} unless the old primary returns first"
     ))
 }

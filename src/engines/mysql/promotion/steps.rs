@@ -9,6 +9,7 @@ use crate::engines::mysql::probed_pod::{ProbedPod, ProbedPods};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};
 use crate::model::{ContainerName, Objection, PodName, Rule};
+use crate::phrase::Text;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo};
 
 /// Timeout of a command that changes roles.
@@ -356,7 +357,7 @@ pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: 
 }
 
 /// Promotes a member while no other member is writable. `why` explains the point of no return.
-pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
+pub(super) fn make_writable(to: &MemberServer, why: impl Into<Text>) -> Step {
     let reversal = Reversal {
         effect: to.command(
             format!("keep {} as a replica", name(to)),
@@ -375,7 +376,7 @@ pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
         vec![is_primary(to)],
         Undo::PointOfNoReturn {
             by: Box::new(reversal),
-            why,
+            why: why.into(),
         },
         REPLICATION_TIMEOUT,
     )

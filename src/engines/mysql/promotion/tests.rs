@@ -8,6 +8,7 @@ use crate::engines::tests::{allow_running, probe_stdout, recorded};
 use crate::model::{
     Answer, Known, Objection, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload,
 };
+use crate::phrase::Text;
 use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo};
 
 fn member_server(name: &str) -> MemberServer {
@@ -501,7 +502,10 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
             true,
         );
         let rejoin = promotion.rejoin.expect("a helper");
-        (promotion.notes.concat(), rejoin.after.len())
+        (
+            Text::join(&promotion.notes, "").without_flags(),
+            rejoin.after.len(),
+        )
     };
     let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
     assert_eq!(steps, 0);

@@ -17,7 +17,7 @@ use crate::engine::{DataLoss, MemberServer, Promotion, Redirect};
 use crate::engines::patroni::rest::ClusterView;
 use crate::engines::postgres::{self, describe_data_loss};
 use crate::model::{Objection, Rule};
-use crate::phrase::bytes;
+use crate::phrase::{bytes, text};
 
 impl Failover<'_> {
     /// Plans the failover to a standby. Patroni does not report the exact positions of the WAL, so
@@ -115,14 +115,14 @@ impl Failover<'_> {
         );
         let summary = describe_data_loss(from, to, &loss);
         let mut notes = vec![
-            "Patroni updates its Services and pod labels itself".to_owned(),
-            format!(
+            "Patroni updates its Services and pod labels itself".into(),
+            text!(
                 "the leader lock keeps {from} from returning as a second leader: Patroni rewinds \
                  it (use_pg_rewind); if it cannot, re-clone it with `patronictl reinit`"
             ),
         ];
         if self.is_paused() {
-            notes.push(format!(
+            notes.push(text!(
                 "Patroni remains paused: until `patronictl resume`, it neither restarts {from} nor \
                  fails over from {to}"
             ));

@@ -87,7 +87,7 @@ impl Switchover<'_> {
                 "no data loss unless {to} loses its connection meanwhile; writes pause for a few \
                  seconds: Patroni shuts down PostgreSQL on {from}, and promotes {to}"
             ),
-            notes: vec!["Patroni updates its Services and pod labels itself".to_owned()],
+            notes: vec!["Patroni updates its Services and pod labels itself".into()],
             before: vec![steps::test_api_access(self.from)],
             promote: vec![steps::request_switchover(self)],
             after: vec![steps::wait_for_replicas(self)],

@@ -90,7 +90,7 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn {
             by: Box::new(reversal),
-            why,
+            why: why.into(),
         },
         timeout: PROMOTION_TIMEOUT,
     }
@@ -148,7 +148,7 @@ pub(super) fn request_failover(failover: &Failover<'_>) -> Step {
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn {
             by: Box::new(reversal),
-            why,
+            why: why.into(),
         },
         timeout: PROMOTION_TIMEOUT,
     }

@@ -138,7 +138,7 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     let Undo::PointOfNoReturn { by, why } = &promotion.promote[0].undo else {
         panic!("expected a point of no return")
     };
-    assert!(why.contains("promote pg-0 to switch back"), "{why}");
+    assert!(why.contains("promote pg-0 to switch back"), "{why:?}");
     assert_eq!(
         by.effect.to_string(),
         "check that pg-0 remains the leader and no switchover is pending"
@@ -308,7 +308,13 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
         objections(&refused),
         [("primaryKept", "Patroni still has pg-0 as the leader")]
     );
-    let hint = |refused: &Promotion| refused.objections[0].hint.clone().unwrap_or_default();
+    let hint = |refused: &Promotion| {
+        refused.objections[0]
+            .hint
+            .clone()
+            .unwrap_or_default()
+            .without_flags()
+    };
     assert!(
         hint(&refused).contains("promotes another member itself"),
         "{}",

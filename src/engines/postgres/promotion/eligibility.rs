@@ -3,7 +3,7 @@
 use super::{Switchover, names, wal_end};
 use crate::engines::postgres::server::Server;
 use crate::model::{Known, Objection, Rule};
-use crate::phrase::bytes;
+use crate::phrase::{Text, bytes, text};
 
 /// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
 const MAX_UNARCHIVED_FILES: u64 = 16;
@@ -483,7 +483,7 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// Returns the notes on the new primary.
-pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
+pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let mut notes = Vec::new();
     if let Some(prepared) = switchover
         .primary
@@ -491,14 +491,14 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
         .as_ref()
         .filter(|prepared| prepared.count > 0)
     {
-        notes.push(format!(
+        notes.push(text!(
             "prepared transactions that keep their locks on the new primary: {}",
             prepared.count
         ));
     }
     if let Some(setting) = switchover.new_synchronous_standby_names() {
         let to = &switchover.request.candidate.pod.name;
-        notes.push(format!(
+        notes.push(text!(
             "commits on {to} will use synchronous_standby_names = '{setting}'"
         ));
     }
@@ -506,7 +506,7 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
 }
 
 /// Returns the notes on the switchover itself.
-pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
+pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Text> {
     let mut notes = Vec::new();
     let from = &switchover.from.pod.name;
     if let Some(age) = switchover
@@ -514,7 +514,7 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
         .oldest_transaction_ms
         .filter(|age| *age >= LONG_TRANSACTION_MS)
     {
-        notes.push(format!(
+        notes.push(text!(
             "a transaction on {from} is {}s old and will be rolled back",
             age / 1000
         ));
@@ -526,7 +526,7 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
         .value()
         .is_some_and(|sessions| sessions.total() > 0)
     {
-        notes.push(format!(
+        notes.push(text!(
             "transactions on {} are ended if they block the replay of WAL",
             switchover.request.candidate.pod.name
         ));
@@ -535,11 +535,11 @@ pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Stri
     // On the fast path, writes resume with one standby fewer until the old primary rejoins.
     match &switchover.request.restart_backoff {
         Known::Value(seconds @ 1..) if fast && switchover.request.replace_pod.is_none() => notes
-            .push(format!(
+            .push(text!(
                 "{from} will rejoin as a standby in about {seconds} s: it restarted recently, so \
                  its kubelet delays the restart"
             )),
-        Known::Unknown(why) if fast => notes.push(format!(
+        Known::Unknown(why) if fast => notes.push(text!(
             "cannot estimate when {from} will rejoin as a standby: {why}"
         )),
         Known::Value(_) | Known::Unknown(_) => {}

@@ -23,7 +23,7 @@ use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server};
 use crate::engines::postgres::topology::ProbedPods;
 use crate::model::{Known, Objection, PodName, Probe, Rule, Verdict};
-use crate::phrase::list;
+use crate::phrase::{list, text};
 use crate::plan::Timeout;
 
 /// Identifies the output of the data loss measurement.
@@ -271,10 +271,9 @@ impl Failover<'_> {
         });
 
         let loss = self.data_loss();
-        let mut notes =
-            vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
+        let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".into()];
         if self.blocks_commits() {
-            notes.push(format!(
+            notes.push(text!(
                 "commits on {} would wait for missing standbys: the failover clears \
                  synchronous_standby_names; set it again when all members have rejoined",
                 to.pod.name
@@ -289,7 +288,7 @@ impl Failover<'_> {
             .is_none_or(str::is_empty)
             && self.request.exchange.is_none()
         {
-            notes.push(format!(
+            notes.push(text!(
                 "commits on {} wait for no standby: if those on {from} did, set \
                  synchronous_standby_names",
                 to.pod.name
@@ -298,7 +297,7 @@ impl Failover<'_> {
 
         let mut interim_notes = Vec::new();
         if self.uses_slots() && self.request.exchange.is_none() {
-            interim_notes.push(format!(
+            interim_notes.push(text!(
                 "{} retains WAL for {} in the meantime: watch the free disk space",
                 to.pod.name,
                 list(&absent)

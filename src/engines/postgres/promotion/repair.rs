@@ -9,7 +9,7 @@ use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPods, read_pods};
 use crate::model::{Objection, Rule, Verdict};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engines::postgres) fn repair(
@@ -30,9 +30,10 @@ pub(in crate::engines::postgres) fn repair(
             "stateful rebuild {} -n {}",
             &[&member.pod.name, &request.workload.meta.namespace],
         );
-        format!(
-            "{} has WAL that {name} lacks, and cannot replicate from it before `{rebuild}`",
-            member.pod.name
+        text!(
+            "{} has WAL that {name} lacks, and cannot replicate from it before {}",
+            member.pod.name,
+            rebuild
         )
     };
     let is_detached = |(member, server): &&(&MemberServer, &Server)| {

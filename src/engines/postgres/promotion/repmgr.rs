@@ -18,6 +18,7 @@ use crate::engine::{
     FailoverManager, Handover, MemberServer, ProbeAnswers, Promotion, Rebuild, Redirect,
 };
 use crate::engines::postgres::operations;
+use crate::phrase::text;
 use crate::plan::{AppliedWhen, Step, Timeout, Undo};
 
 /// Timeout for an election, and for a proxy to notice it. Both have intervals of their own.
@@ -106,7 +107,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that \
                   the primary is down"
             .to_owned(),
-        interim_notes: vec![format!("the start script of {primary} may re-clone it")],
+        interim_notes: vec![text!("the start script of {primary} may re-clone it")],
         before: daemons.chain(backend).chain([prefer]).collect(),
         promote: vec![elected],
         after: [restored].into_iter().chain(followed).collect(),

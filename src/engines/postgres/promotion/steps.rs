@@ -323,7 +323,7 @@ pub(super) fn promote_step(
         ensures: Vec::new(),
         undo: Undo::PointOfNoReturn {
             by: Box::new(reversal),
-            why,
+            why: why.into(),
         },
         timeout: STOP_TIMEOUT,
     }

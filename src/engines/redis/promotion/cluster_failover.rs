@@ -54,7 +54,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             "no data loss; writes to {served} pause until {} has caught up",
             to.pod.name
         ),
-        notes: vec!["the nodes redirect cluster clients to the new master".to_owned()],
+        notes: vec!["the nodes redirect cluster clients to the new master".into()],
         promote: vec![promote],
         redirect: Redirect::ByFailoverManager,
         ..Promotion::default()

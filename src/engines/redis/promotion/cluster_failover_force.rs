@@ -15,7 +15,7 @@ use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
 use crate::model::{Objection, Rule};
-use crate::phrase::few;
+use crate::phrase::{few, text};
 use crate::plan::{Step, Timeout};
 
 /// Timeout until all nodes report the new master.
@@ -48,8 +48,8 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
 
     Promotion {
         notes: vec![
-            "the nodes redirect cluster clients to the new master".to_owned(),
-            format!(
+            "the nodes redirect cluster clients to the new master".into(),
+            text!(
                 "the cluster makes {from} a replica when it restarts, and discards data that \
                  exists only on {from}"
             ),

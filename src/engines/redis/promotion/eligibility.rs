@@ -5,7 +5,7 @@ use crate::engine::MemberServer;
 use crate::engines::redis::server::{ConnectedReplica, Server};
 use crate::engines::redis::topology::{ProbedPod, ProbedPods};
 use crate::model::{ContainerName, Known, Objection, Rule, Workload};
-use crate::phrase::{agree, bytes, count, few};
+use crate::phrase::{Text, agree, bytes, count, few, text};
 
 /// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with
 /// Sentinel, since 6.2.7.
@@ -312,10 +312,10 @@ pub(in crate::engines::redis) fn is_on_pvc(
 }
 
 /// Returns the notes of the plan.
-pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
+pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let mut notes = Vec::new();
     if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
-        notes.push(format!(
+        notes.push(text!(
             "the new master refuses writes until enough replicas are connected \
              (min-replicas-to-write {required})"
         ));

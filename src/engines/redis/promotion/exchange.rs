@@ -21,6 +21,7 @@ use crate::engine::{Handover, MemberServer, Promotion, PromotionRequest};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::model::{Known, Objection, Rule};
+use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Reversal, Step, Timeout, Undo};
 
 /// Timeout for writing all data to a file.
@@ -279,7 +280,7 @@ fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
         effect,
         Undo::PointOfNoReturn {
             by,
-            why: format!("the volumes of {name} go to the master"),
+            why: text!("the volumes of {name} go to the master"),
         },
         COMMAND_TIMEOUT,
     )

@@ -27,6 +27,7 @@ use crate::engine::{DataLoss, FailedPrimary, MemberServer, Promotion, Rejoin};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
 use crate::model::{Known, Objection, Rule, Workload, is_at};
+use crate::phrase::{Text, text};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
@@ -295,16 +296,16 @@ impl Failover<'_> {
         }
     }
 
-    fn notes(&self, is_on_pvc: bool) -> Vec<String> {
+    fn notes(&self, is_on_pvc: bool) -> Vec<Text> {
         let to = self.candidate_name();
         let from = self.failed_primary.pod.as_str();
         let rejoin_note = if is_on_pvc {
-            format!(
+            text!(
                 "{from} resyncs from {to} when it rejoins, and discards data that exists only on \
                  {from}"
             )
         } else {
-            format!(
+            text!(
                 "{from} has no configuration file on its volume: it restarts as a master, and \
                  becomes a replica of {to} as soon as it responds; writes that clients send \
                  directly to {from} before that are lost; this repeats after every restart of \
@@ -316,7 +317,7 @@ impl Failover<'_> {
         if let Known::Value(required) = self.candidate.min_replicas
             && required as usize > followers
         {
-            notes.push(format!(
+            notes.push(text!(
                 "{to} refuses writes until {from} replicates from it (min-replicas-to-write \
                  {required})"
             ));
@@ -343,7 +344,7 @@ impl Failover<'_> {
         );
         let undo = Undo::PointOfNoReturn {
             by: Box::new(reversal),
-            why,
+            why: why.into(),
         };
         let step = step(
             effect,
@@ -418,7 +419,7 @@ pub(in crate::engines::redis) fn demote(
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
         Undo::Impossible {
-            why: format!(
+            why: text!(
                 "{from} must not remain a second master while {} is the master",
                 to.pod.name
             ),

@@ -137,7 +137,7 @@ fn switch_master(from: &MemberServer, to: &MemberServer, host: &str, port: &str)
     let why = format!("promote {} to switch back", name(from));
     let undo = Undo::PointOfNoReturn {
         by: Box::new(reversal),
-        why,
+        why: why.into(),
     };
     step(
         effect,

@@ -10,6 +10,7 @@ use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::read_pods;
 use crate::model::Rule;
+use crate::phrase::{kubectl, text};
 use crate::plan::{AppliedWhen, Step, Undo};
 
 /// Returns the steps that are missing; `None` if a member does not respond.
@@ -59,7 +60,7 @@ pub(in crate::engines::redis) fn repair(
             operations::PROMOTE.with(&[]),
         );
         let undo = Undo::Impossible {
-            why: "switch over with `kubectl stateful promote`".to_owned(),
+            why: text!("switch over with {}", kubectl("stateful promote", &[])),
         };
         let promote = step(
             effect,

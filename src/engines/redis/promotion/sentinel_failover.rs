@@ -15,6 +15,7 @@ use crate::engine::{MemberServer, Promotion};
 use crate::engines::redis::operations;
 use crate::engines::redis::topology::ProbedPod;
 use crate::model::{Objection, Rule};
+use crate::phrase::{Text, text};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Undo};
 
 /// The note on a side effect of every failover by Sentinel.
@@ -57,16 +58,16 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let name = sentinel.probed.name();
     Promotion {
         notes: vec![
-            SAVES_PASSWORDS.to_owned(),
-            "clients that use Sentinel get the address of the new master from it".to_owned(),
-            format!(
+            SAVES_PASSWORDS.into(),
+            Text::from("clients that use Sentinel get the address of the new master from it"),
+            text!(
                 "the sentinels make {} a replica when it restarts, and discard data that exists \
                  only there; too few sentinels agreed on an automatic failover: check which ones \
                  are missing, and the quorum",
                 failover.failed_primary.pod
             ),
         ],
-        interim_notes: vec![format!(
+        interim_notes: vec![text!(
             "{} is stopped only after the promotion: if it responds again before that, it is a \
              second master",
             failover.failed_primary.pod

@@ -19,6 +19,7 @@ use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
 use crate::engines::redis::{former_pods, operations};
 use crate::model::{Known, Objection, Rule};
+use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
@@ -93,8 +94,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             to.pod.name
         ),
         notes: vec![
-            "clients that use Sentinel get the address of the new master from it".to_owned(),
-            SAVES_PASSWORDS.to_owned(),
+            "clients that use Sentinel get the address of the new master from it".into(),
+            SAVES_PASSWORDS.into(),
         ],
         before: former_pods::forget(switchover.probed_pods, former_pods::Former::Listed)
             .into_iter()
@@ -351,7 +352,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     };
     let undo = Undo::PointOfNoReturn {
         by: Box::new(reversal),
-        why: format!("promote {} to switch back", from.pod.name),
+        why: text!("promote {} to switch back", from.pod.name),
     };
     let effect = Effect::Command {
         pod,

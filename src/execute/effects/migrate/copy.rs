@@ -21,7 +21,7 @@ use crate::cluster::{ClusterError, Command, Stopwatch};
 use crate::execute::SendError;
 use crate::execute::effects::network_policies;
 use crate::model::{Answer, Measure, PodName, Probe};
-use crate::phrase::{bytes, list};
+use crate::phrase::{bytes, list, text};
 use crate::plan::RelocatedClaim;
 
 /// Timeout for installing the mover in a pod.
@@ -138,7 +138,7 @@ impl VolumeCopy<'_> {
                 && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
                 && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
             {
-                return Err(SendError::Refused(format!(
+                return Err(SendError::Refused(text!(
                     "the volume changes as fast as it is copied: a pass takes {} s, so {} would be \
                      down for about {} s, more than {} s (--max-downtime); it is still running and \
                      was not interrupted",
@@ -208,7 +208,7 @@ impl VolumeCopy<'_> {
         };
         let relocation = self.migration.relocation;
         let copies = self.migration.retain_copies().await?;
-        Err(SendError::Refused(format!(
+        Err(SendError::Refused(text!(
             "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} \
              on {}",
             relocated.volume.name,
@@ -281,13 +281,13 @@ impl VolumeCopy<'_> {
                         .next()
                         .unwrap_or("no error output")
                         .to_owned();
-                    return Err(SendError::Refused(format!(
+                    return Err(SendError::Refused(text!(
                         "cannot install the mover in {pod} ({exit_code}: {why}): its image needs \
                          `sh`, `head`, `wc`, `chmod` and `mv`; pass another one with --helper-image"
                     )));
                 }
                 Answer::Failed(why) => {
-                    return Err(SendError::OutcomeUnknown(format!(
+                    return Err(SendError::OutcomeUnknown(text!(
                         "cannot install the mover in {pod}: {why}"
                     )));
                 }
@@ -547,14 +547,14 @@ impl From<SessionError> for SendError {
     fn from(failed: SessionError) -> Self {
         match failed {
             SessionError::Cluster(error) => error.into(),
-            SessionError::Mover(FaultKind::Changing, why) => Self::Refused(format!(
+            SessionError::Mover(FaultKind::Changing, why) => Self::Refused(text!(
                 "something still writes to the volume after its pod has ended: {why}"
             )),
             SessionError::Lost(why)
             | SessionError::Mover(
                 FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io,
                 why,
-            ) => Self::OutcomeUnknown(why),
+            ) => Self::OutcomeUnknown(why.into()),
             SessionError::Mover(
                 FaultKind::Request
                 | FaultKind::Version
@@ -564,7 +564,7 @@ impl From<SessionError> for SendError {
                 | FaultKind::Unreadable
                 | FaultKind::Mismatch,
                 why,
-            ) => Self::Refused(why),
+            ) => Self::Refused(why.into()),
         }
     }
 }

@@ -16,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::StageProgress;
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::model::{HELPER_LABEL, RetainedData, Rule};
-use crate::phrase::kubectl;
+use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 pub(in crate::execute) use copy::VolumeCopy;
 use pods::Side;
@@ -52,13 +52,15 @@ impl Migration<'_> {
         if self.owns(object) {
             return Ok(());
         }
-        Err(ClusterError::Conflict(match object.label(HELPER_LABEL) {
-            None => format!("{name} exists and was not created by this program: it is not changed"),
-            Some(run) => format!(
-                "{name} belongs to run {run}; if that run was abandoned, delete it with `{}`",
+        Err(match object.label(HELPER_LABEL) {
+            None => ClusterError::Conflict(format!(
+                "{name} exists and was not created by this program: it is not changed"
+            )),
+            Some(run) => ClusterError::Blocked(text!(
+                "{name} belongs to run {run}; if that run was abandoned, delete it with {}",
                 kubectl("delete {} -n {}", &[&name, &self.workload.namespace])
-            ),
-        }))
+            )),
+        })
     }
 
     fn owns(&self, object: &Stored<impl Metadata<Ty = ObjectMeta>>) -> bool {
@@ -120,7 +122,7 @@ impl Migration<'_> {
                     && self.inherited_gate().await?.is_none()
                     && let Some(why) = self.ensure_copy_pod(Side::Gate).await?
                 {
-                    return Ok(StageProgress::Waiting(why));
+                    return Ok(StageProgress::Waiting(why.into()));
                 }
                 self.set_relocation_taint(&relocation.source, true, RequestMode::Apply)
                     .await?;

@@ -12,6 +12,7 @@ use crate::cluster::{ClusterError, RequestMode, Stored};
 use crate::execute::effects::nodes::set_taint;
 use crate::execute::effects::{StageProgress, elements, statefulset};
 use crate::model::{RELOCATION_TAINT, relocation_taint_value};
+use crate::phrase::text;
 use crate::plan::RelocationNode;
 
 /// The annotation of a node that a run has cordoned, with that run.
@@ -136,7 +137,7 @@ impl Migration<'_> {
             self.patch_cordon(&node, false, json!({UNCORDONED_BY: self.run}))
                 .await?;
         }
-        Ok(StageProgress::Waiting(format!(
+        Ok(StageProgress::Waiting(text!(
             "{member} is not scheduled on {} yet",
             source.node.name
         )))
@@ -164,9 +165,7 @@ impl Migration<'_> {
         let member = &self.relocation.member;
         let target = &self.relocation.target;
         let Some(pod) = self.member_pod().await? else {
-            return Ok(StageProgress::Waiting(format!(
-                "{member} is not created yet"
-            )));
+            return Ok(StageProgress::Waiting(text!("{member} is not created yet")));
         };
         if pod.node().is_some() {
             self.set_relocation_taint(target, false, RequestMode::Apply)
@@ -198,7 +197,7 @@ impl Migration<'_> {
             self.retry_scheduling().await?;
         }
         let why = failure.map(|why| format!(" ({why})")).unwrap_or_default();
-        Ok(StageProgress::Waiting(format!(
+        Ok(StageProgress::Waiting(text!(
             "{member} is not scheduled on {} yet{why}",
             target.node.name
         )))

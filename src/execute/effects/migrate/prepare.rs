@@ -12,7 +12,7 @@ use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
 use crate::execute::effects::{StageProgress, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
-use crate::phrase::few;
+use crate::phrase::{few, text};
 use crate::plan::RelocatedClaim;
 
 /// Timeout of a command that only reads.
@@ -79,7 +79,7 @@ impl Migration<'_> {
         };
         for &side in sides {
             if let Some(why) = self.ensure_copy_pod(side).await? {
-                return Ok(StageProgress::Waiting(awaited.unwrap_or(why)));
+                return Ok(StageProgress::Waiting(awaited.unwrap_or(why).into()));
             }
         }
 
@@ -264,7 +264,7 @@ impl Migration<'_> {
                 "{name} cannot be listed: {}",
                 stderr.trim()
             ))),
-            Answer::Failed(why) => Ok(StageProgress::Waiting(format!(
+            Answer::Failed(why) => Ok(StageProgress::Waiting(text!(
                 "{name} cannot be listed: {why}"
             ))),
         }
@@ -296,7 +296,7 @@ impl Migration<'_> {
                 Ok(StageProgress::Done)
             }
             Answer::Ended { .. } => Ok(StageProgress::Done),
-            Answer::Failed(why) => Ok(StageProgress::Waiting(format!(
+            Answer::Failed(why) => Ok(StageProgress::Waiting(text!(
                 "erasing the copy on pv/{}: {why}",
                 volume.name()
             ))),
@@ -350,9 +350,9 @@ impl Migration<'_> {
         }
 
         Ok(match (writer, claims.first()) {
-            (Some(pod), _) => StageProgress::Waiting(format!("{} is terminating", pod.name())),
+            (Some(pod), _) => StageProgress::Waiting(text!("{} is terminating", pod.name())),
             (None, Some(claim)) => {
-                StageProgress::Waiting(format!("pvc/{} is terminating", claim.name()))
+                StageProgress::Waiting(text!("pvc/{} is terminating", claim.name()))
             }
             (None, None) => StageProgress::Done,
         })

@@ -17,6 +17,7 @@ use crate::model::{
     FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL,
     SWAPPED_LABEL, retained_for,
 };
+use crate::phrase::text;
 use crate::plan::{ObjectRef, RelocatedClaim};
 
 /// The patch that removes all marks of this program from a PV, and sets its reclaim policy.
@@ -293,7 +294,7 @@ impl Migration<'_> {
         } else {
             set_reclaim_policy(self.cluster, volume, "Delete").await?;
         }
-        Ok(StageProgress::Waiting(format!(
+        Ok(StageProgress::Waiting(text!(
             "pv/{} is being deleted",
             volume.name()
         )))

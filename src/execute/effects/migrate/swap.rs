@@ -26,7 +26,7 @@ use super::volumes::{CLAIM_ANNOTATION, RETRY_ANNOTATION, deleted_error, saved_cl
 use crate::cluster::{ClusterError, Pv, Pvc, RequestMode, Stopwatch, Stored};
 use crate::execute::effects::{StageProgress, elements, fence, statefulset};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
-use crate::phrase::kubectl;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{RelocatedClaim, VolumeChoice};
 
 /// How long a terminating PVC usually remains after its last pod is deleted.
@@ -164,15 +164,15 @@ impl Migration<'_> {
         Ok(StageProgress::CopyOutdated(
             match self.final_copy.filter(|copy| !copy.started.was_suspended()) {
                 _ if self.relocation.empty => return Ok(StageProgress::Done),
-                None => format!(
+                None => text!(
                     "the run was interrupted, and {member} may have written more since the last \
                      changes were copied"
                 ),
                 Some(copy) if copy.pod != uid_of(pod.as_ref()) => {
-                    format!("pod/{member} was recreated since the last changes were copied")
+                    text!("pod/{member} was recreated since the last changes were copied")
                 }
                 Some(_) if !self.is_running(Side::Reader).await? => {
-                    format!("{} has ended", self.relocation.reader_pod())
+                    text!("{} has ended", self.relocation.reader_pod())
                 }
                 Some(_) => return Ok(StageProgress::Done),
             },
@@ -288,7 +288,7 @@ impl Migration<'_> {
             (Some(_), Some(pod)) if is_held => {
                 self.stop_member(pod).await.map(StageProgress::Waiting)
             }
-            (Some(why), _) => Ok(StageProgress::Waiting(why)),
+            (Some(why), _) => Ok(StageProgress::Waiting(why.into())),
         }
     }
 
@@ -507,7 +507,7 @@ impl Migration<'_> {
 
     /// Evicts a member whose PVCs are terminating, so that they disappear with its pod. Returns
     /// what is awaited.
-    async fn stop_member(&self, pod: &Stored<Pod>) -> Result<String, ClusterError> {
+    async fn stop_member(&self, pod: &Stored<Pod>) -> Result<Text, ClusterError> {
         let (member, node) = (&self.relocation.member, pod.node().unwrap_or_default());
         if !pod.is_terminating()
             && !self
@@ -520,18 +520,18 @@ impl Migration<'_> {
                 )
                 .await?
         {
-            return Ok(format!("a PDB does not allow the eviction of {member} now"));
+            return Ok(text!("a PDB does not allow the eviction of {member} now"));
         }
         if self.is_node_ready(node).await? {
-            return Ok(format!("{member} is terminating on {node}"));
+            return Ok(text!("{member} is terminating on {node}"));
         }
         let taint = kubectl(
             "taint node {} {}=nodeshutdown:NoExecute",
             &[&node, &OUT_OF_SERVICE_TAINT],
         );
-        Ok(format!(
-            "{member} is terminating on {node}, which is NotReady; if that machine is off, run \
-             `{taint}`"
+        Ok(text!(
+            "{member} is terminating on {node}, which is NotReady; if that machine is off, run {}",
+            taint
         ))
     }
 

@@ -8,7 +8,7 @@ use crate::cluster::{ClusterError, Pv, Pvc};
 use crate::execute::effects::pick;
 use crate::execute::effects::recreate::set_class;
 use crate::model::{FENCE_LABEL, HELPER_LABEL, PROVISIONED_BY};
-use crate::phrase::{bytes, quantity};
+use crate::phrase::{bytes, quantity, text};
 use crate::plan::RelocatedClaim;
 
 /// The annotation of an old or a new PV with the manifest of the member's PVC for it.
@@ -342,7 +342,7 @@ fn new_claim(relocated: &RelocatedClaim, old: &Pvc, volume: Option<&str>) -> Val
 }
 
 pub(super) fn deleted_error(what: &str) -> ClusterError {
-    ClusterError::NotFound(format!("{what} was deleted by another user or controller"))
+    ClusterError::NotFound(text!("{what} was deleted by another user or controller"))
 }
 
 /// The PVC that a volume is for; an empty one if the volume has no valid manifest.

@@ -349,7 +349,7 @@ fn a_primary_is_migrated_only_with_an_override() {
     assert!(
         objection
             .hint
-            .as_deref()
+            .clone()
             .unwrap_or_default()
             .contains("promote db"),
         "{objection:?}"

@@ -8,6 +8,7 @@ use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
     ObjectionKind, Overrides, OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
 };
+use crate::phrase::Text;
 use crate::plan::{
     Check, Effect, JournalEntry, JournalEvent, NodeIs, Plan, PodIs, Run, RunId, SetHas, Undo,
 };
@@ -107,7 +108,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
         (from.name.as_str(), volumes[0].name.as_str()),
         ("node-3", "pv-2")
     );
-    let notes = plan.notes.join("; ");
+    let notes = Text::join(&plan.notes, "; ").without_flags();
     for description in [
         "node-3 has sent no heartbeat for 95 s",
         "cleanup",
@@ -212,8 +213,8 @@ fn a_node_that_may_still_run_is_not_tainted() {
         "a node is considered powered off after 60 s without a heartbeat"
     );
     assert_eq!(
-        objection.hint.as_deref(),
-        Some("power it off, and try again in 1 s")
+        objection.hint,
+        Some("power it off, and try again in 1 s".into())
     );
     assert_eq!(objection.rule.allow(), None, "this cannot be overridden");
     assert_eq!(
@@ -279,7 +280,7 @@ fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     assert!(
         source
             .hint
-            .as_deref()
+            .as_ref()
             .is_some_and(|description| description.starts_with("bring node-3 back")),
         "{source:?}"
     );
@@ -316,7 +317,7 @@ fn all_pods_that_the_taint_deletes_are_listed() {
         .expect("a note");
     assert!(
         ended.ends_with(": cache-1 in web and report in web"),
-        "{ended}"
+        "{ended:?}"
     );
     let member = notes
         .iter()
@@ -324,14 +325,15 @@ fn all_pods_that_the_taint_deletes_are_listed() {
         .expect("a note");
     assert!(
         member.starts_with("cache-1 in web belongs to statefulset/cache"),
-        "{member}"
+        "{member:?}"
     );
 }
 
 #[test]
 fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
-    let notes =
-        |change: fn(&mut TestCluster)| plan(&cluster_with_node_off(change)).notes.join("; ");
+    let notes = |change: fn(&mut TestCluster)| {
+        Text::join(&plan(&cluster_with_node_off(change)).notes, "; ").without_flags()
+    };
     assert!(
         !notes(|_| ()).contains("second primary"),
         "db-2 is known to be a replica"
@@ -383,7 +385,10 @@ fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
     .expect("nothing to be typed");
     assert_eq!(stages(&plan), ["wait"]);
     assert_eq!(
-        (plan.confirmations.len(), plan.notes[0].as_str()),
+        (
+            plan.confirmations.len(),
+            plan.notes[0].without_flags().as_str()
+        ),
         (
             0,
             "node-3 already has the out-of-service taint: this plan only waits"

@@ -11,6 +11,7 @@ use crate::model::{
     EphemeralVolume, Meta, Namespace, Node, NodeName, NodeTerm, Overrides, Resource, Selector,
     Taint, Toleration, UpdateStrategy, Volume, ZONE_LABEL,
 };
+use crate::phrase::Text;
 use crate::plan::{
     Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, Plan, PodIs, Progress,
     RequiredReads, Run, RunId,
@@ -558,7 +559,7 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
         wait.ensures[1],
         Check::Member(_, MemberIs::RunningOn { .. })
     ));
-    let notes = plan.notes.join("; ");
+    let notes = Text::join(&plan.notes, "; ").without_flags();
     assert!(
         notes.contains("data-db-2 (20Gi) is copied") && notes.contains("log-db-2 is reattached"),
         "{notes}"

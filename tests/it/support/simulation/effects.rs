@@ -12,11 +12,11 @@ use super::world::{COPY_CLAIM, Claim, Node, Volume, World, number};
 pub(super) type Sent = Result<(), SendError>;
 
 pub(super) fn refuse(why: &str) -> Sent {
-    Err(SendError::Refused(why.to_owned()))
+    Err(SendError::Refused(why.into()))
 }
 
 pub(super) fn retry(why: &str) -> Sent {
-    Err(SendError::RetryLater(why.to_owned()))
+    Err(SendError::RetryLater(why.into()))
 }
 
 fn require(condition: bool, otherwise: &str) -> Sent {
@@ -179,7 +179,7 @@ impl World {
     fn volume(&mut self, id: u32) -> Result<&mut Volume, SendError> {
         self.volumes
             .get_mut(&id)
-            .ok_or_else(|| SendError::Refused("the PV was deleted".to_owned()))
+            .ok_or_else(|| SendError::Refused("the PV was deleted".into()))
     }
 
     fn has_claim(&self, object_ref: &ObjectRef) -> bool {
@@ -294,9 +294,7 @@ impl World {
                 refuse("the member is scheduled")?
             }
             Stage::Reserve | Stage::Swap if !is_swapped && !process.final_copy_done => {
-                return Err(SendError::CopyOutdated(
-                    "the run was interrupted".to_owned(),
-                ));
+                return Err(SendError::CopyOutdated("the run was interrupted".into()));
             }
             Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => {
                 retry("pods are terminating")?

@@ -196,8 +196,8 @@ impl FakeCluster {
         };
         match self.operate(apply).await {
             Ok(()) => sent,
-            Err(Fault::Refused) => Err(SendError::Refused("forbidden".to_owned())),
-            Err(fault) => Err(SendError::OutcomeUnknown(format!("{fault:?}"))),
+            Err(Fault::Refused) => Err(SendError::Refused("forbidden".into())),
+            Err(fault) => Err(SendError::OutcomeUnknown(format!("{fault:?}").into())),
         }
     }
 }

@@ -237,7 +237,7 @@ impl World {
 
     pub(super) fn connect(&self, member: u32) -> Result<Server, SendError> {
         self.server(member).ok_or_else(|| {
-            SendError::RetryLater(format!("db-{member} does not accept connections"))
+            SendError::RetryLater(format!("db-{member} does not accept connections").into())
         })
     }
 

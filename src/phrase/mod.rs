@@ -1,6 +1,14 @@
 //! Counts, lists, sizes and durations in messages, so that a figure reads the same everywhere.
 
+mod command_line;
+mod message;
+
 use std::fmt::Display;
+
+pub(crate) use command_line::kubectl;
+pub use command_line::{CommandLine, Flags};
+pub use message::{Text, ToText};
+pub(crate) use message::{TextBuilder, text};
 
 /// Longer lists are truncated by [`few`]: a message must fit into one line.
 const NAMES_SHOWN: usize = 3;
@@ -46,11 +54,6 @@ pub(crate) fn quantity(bytes: u64) -> String {
         || bytes.to_string(),
         |(suffix, size)| format!("{}{suffix}", bytes / size),
     )
-}
-
-/// Builds a [`command`] of kubectl. `view::CommandFlags` adds `--context` when it is printed.
-pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
-    command(&format!("kubectl {template}"), names)
 }
 
 /// A count with its noun: "1 pod", "3 pods".
@@ -203,12 +206,12 @@ mod tests {
     #[test]
     fn a_name_cannot_add_words_or_options_to_a_command() {
         assert_eq!(
-            kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]),
+            kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]).render(&Flags::NONE),
             "kubectl taint nodes node-1 a.io/b-"
         );
         for name in ["a --server=evil", "--all", "$(reboot)", "a;b", "a'", ""] {
             assert_eq!(
-                kubectl("delete pod {}", &[&name]),
+                kubectl("delete pod {}", &[&name]).render(&Flags::NONE),
                 "kubectl delete pod INVALID_NAME"
             );
         }

@@ -1,0 +1,169 @@
+//! Commands for the user to copy.
+
+use std::fmt::Display;
+
+use itertools::Itertools;
+use serde::{Deserialize, Serialize};
+
+/// The flags of this invocation that a suggested command needs as well. Without `--context`, it
+/// would change another cluster.
+///
+/// They are stored as they are written in a shell, each with a leading space.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    /// For every call of kubectl.
+    connection: String,
+    /// For the calls of this plugin only.
+    plugin: String,
+}
+
+impl Flags {
+    pub const NONE: Self = Self {
+        connection: String::new(),
+        plugin: String::new(),
+    };
+
+    /// Takes the connection flags that were given, with their values.
+    pub fn new<'a>(
+        connection: impl IntoIterator<Item = (&'a str, &'a str)>,
+        journal_namespace: Option<&str>,
+    ) -> Self {
+        let connection = connection
+            .into_iter()
+            .map(|(flag, value)| format!(" {flag} {}", quote(value)))
+            .join("");
+        let plugin = match journal_namespace {
+            Some(namespace) => format!(" --journal-namespace {}", quote(namespace)),
+            None => String::new(),
+        };
+        Self { connection, plugin }
+    }
+}
+
+fn quote(value: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._:/@".contains(c);
+    if !value.is_empty() && value.chars().all(is_plain) {
+        value.to_owned()
+    } else {
+        format!("'{}'", value.replace('\'', r"'\''"))
+    }
+}
+
+/// One line for a shell, with one or more calls of kubectl.
+///
+/// It does not implement `Display`, so that it cannot be printed without the [`Flags`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct CommandLine {
+    calls: Vec<KubectlCall>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+struct KubectlCall {
+    /// What stands between `kubectl` and the flags.
+    arguments: String,
+    /// What follows the flags, up to the next call.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    rest: String,
+}
+
+/// Builds one call of kubectl. `template` has a `{}` for each name, as in [`super::command`].
+pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> CommandLine {
+    CommandLine::new(super::command(template, names))
+}
+
+impl CommandLine {
+    /// One call of kubectl, with arguments whose names have passed [`super::command`].
+    pub(crate) fn new(arguments: String) -> Self {
+        Self {
+            calls: vec![KubectlCall {
+                arguments,
+                rest: String::new(),
+            }],
+        }
+    }
+
+    /// Appends words that must come after the flags: `-- psql`, `> dump.json`.
+    pub(crate) fn followed_by(mut self, words: &str) -> Self {
+        if let Some(last) = self.calls.last_mut() {
+            last.rest.push(' ');
+            last.rest.push_str(words);
+        }
+        self
+    }
+
+    /// Runs `next` if this command succeeds.
+    pub(crate) fn and(self, next: Self) -> Self {
+        self.chain("&&", next)
+    }
+
+    /// Passes the output of this command to `next`.
+    pub(crate) fn pipe(self, next: Self) -> Self {
+        self.chain("|", next)
+    }
+
+    fn chain(self, operator: &str, next: Self) -> Self {
+        let mut line = self.followed_by(operator);
+        line.calls.extend(next.calls);
+        line
+    }
+
+    pub(super) fn replace(&mut self, from: &str, to: &str) {
+        for call in &mut self.calls {
+            call.arguments = call.arguments.replace(from, to);
+            call.rest = call.rest.replace(from, to);
+        }
+    }
+
+    /// The line as the user types it.
+    pub fn render(&self, flags: &Flags) -> String {
+        self.calls.iter().map(|call| call.render(flags)).join(" ")
+    }
+}
+
+/// Runs several commands in turn, until one fails.
+impl FromIterator<Self> for CommandLine {
+    fn from_iter<I: IntoIterator<Item = Self>>(lines: I) -> Self {
+        lines
+            .into_iter()
+            .fold(Self { calls: Vec::new() }, Self::and)
+    }
+}
+
+impl KubectlCall {
+    fn render(&self, flags: &Flags) -> String {
+        let Self { arguments, rest } = self;
+        let Flags { connection, plugin } = flags;
+        if arguments.starts_with("stateful ") {
+            format!("kubectl {arguments}{connection}{plugin}{rest}")
+        } else {
+            format!("kubectl {arguments}{connection}{rest}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_quoted_and_added_before_the_command_of_a_container() {
+        let flags = Flags::new([("--context", "it's prod")], None);
+        assert_eq!(
+            kubectl("exec db-0", &[])
+                .followed_by("-- ls")
+                .render(&flags),
+            r"kubectl exec db-0 --context 'it'\''s prod' -- ls"
+        );
+    }
+
+    #[test]
+    fn each_call_gets_the_flags_that_it_knows() {
+        let flags = Flags::new([("--context", "prod")], Some("ops"));
+        let line = kubectl("uncordon a", &[]).and(kubectl("stateful resume db", &[]));
+        assert_eq!(
+            line.render(&flags),
+            "kubectl uncordon a --context prod && kubectl stateful resume db --context prod \
+             --journal-namespace ops"
+        );
+    }
+}
