@@ -171,16 +171,26 @@ impl Definition {
 /// Defines a constant for each operation of an engine, and `OPERATIONS` with all of them:
 /// `CONSTANT = "name" (parameters) [repeated parameters] => function that builds the command;`.
 macro_rules! operations {
-    ($($(#[$doc:meta])* $constant:ident = $name:literal ($($parameter:expr),*) $([$($repeated:expr),+])? => $argv:expr;)+) => {
-        $($(#[$doc])* pub(super) const $constant: $crate::engine::operation::Definition = $crate::engine::operation::Definition {
-            name: $name,
-            parameters: &[$($parameter),*],
-            repeated: &[$($($repeated),+)?],
-            build: $argv,
-        };)+
+    ($(
+        $(#[$doc:meta])*
+        $constant:ident = $name:literal ($($parameter:expr),*) $([$($repeated:expr),+])?
+            => $argv:expr;
+    )+) => {
+        $(
+            $(#[$doc])*
+            pub(super) const $constant: $crate::engine::operation::Definition =
+                $crate::engine::operation::Definition {
+                    name: $name,
+                    parameters: &[$($parameter),*],
+                    repeated: &[$($($repeated),+)?],
+                    build: $argv,
+                };
+        )+
         /// All operations of this engine.
-        pub(super) const OPERATIONS: $crate::engine::Operations =
-            $crate::engine::Operations { definitions: &[$($constant),+], ..$crate::engine::Operations::NONE };
+        pub(super) const OPERATIONS: $crate::engine::Operations = $crate::engine::Operations {
+            definitions: &[$($constant),+],
+            ..$crate::engine::Operations::NONE
+        };
     };
 }
 pub(crate) use operations;

@@ -39,7 +39,6 @@ receive() {
 }
 # Ends the script unless $received has only the characters $1. The member that has sent it may be compromised.
 require_received() {
-  # shellcheck disable=SC2254 # a range of characters
   case $received in *[!$1]*) failed "the other member has sent unexpected characters" ;; esac
 }
 # Waits in a helper pod for its input file $1, for ten minutes: a pod that never ends would keep the PVCs in use.

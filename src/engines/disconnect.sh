@@ -1,8 +1,10 @@
-# Calls `disconnect`, which ends the sessions of clients and prints their number, until no client has connected for $1 s; at most for
-# $2 s. kube-proxy needs a second or more to apply a changed Service, and connection pools reconnect at once.
+# Calls `disconnect`, which ends the sessions of clients and prints their number, until no client
+# has connected for $quiet_seconds; at most for $max_seconds. kube-proxy needs a second or more
+# to apply a changed Service, and connection pools reconnect at once.
 disconnect_repeatedly() {
-  deadline=$(($(date +%s) + $2)) quiet_rounds=0
-  while [ "$(date +%s)" -le "$deadline" ] && [ "$quiet_rounds" -lt $(($1 * 4)) ]; do
+  quiet_seconds=$1 max_seconds=$2
+  deadline=$(($(date +%s) + max_seconds)) quiet_rounds=0
+  while [ "$(date +%s)" -le "$deadline" ] && [ "$quiet_rounds" -lt $((quiet_seconds * 4)) ]; do
     sessions=$(disconnect)
     before=$(accepted_connections)
     sleep 0.25

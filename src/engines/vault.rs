@@ -73,10 +73,18 @@ ok
 "#;
 
 operations! {
-    REMOVE_PEER = "vault.remove-peer" (Text)
-        => |args| change_argv(&[CLIENT, "attempt \"$server\" operator raft remove-peer \"$1\"\n\
-            ok"].concat(), args);
-    STEP_DOWN = "vault.step-down" () => |args| change_argv(&[CLIENT, STEP_DOWN_SCRIPT].concat(), args);
+    REMOVE_PEER = "vault.remove-peer" (Text) => |args| {
+        change_argv(
+            &[
+                CLIENT,
+                "attempt \"$server\" operator raft remove-peer \"$1\"\nok",
+            ]
+            .concat(),
+            args,
+        )
+    };
+    STEP_DOWN = "vault.step-down" ()
+        => |args| change_argv(&[CLIENT, STEP_DOWN_SCRIPT].concat(), args);
 }
 
 /// The entry in `ENGINES`.

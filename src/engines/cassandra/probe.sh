@@ -1,4 +1,6 @@
-# Runs `nodetool $1` and prints its output, then `end`. Read-only.
+# Runs `nodetool $subcommand` and prints its output, then `end`. Read-only.
+subcommand=$1
+
 configuration() {
   for candidate in "${CASSANDRA_CONF-}" "${CASSANDRA_HOME-}/conf" /etc/cassandra /opt/cassandra/conf \
     /opt/bitnami/cassandra/conf /opt/dse/resources/cassandra/conf; do
@@ -47,7 +49,7 @@ connections() {
   done
   echo "connections $number"
 }
-case $1 in
+case $subcommand in
   info)
     file=$(configuration)
     if [ -n "$file" ]; then authenticator "$file"; seeds "$file"; fi
@@ -57,7 +59,7 @@ case $1 in
   *) if command -v nice >/dev/null 2>&1; then wrapper='nice -n 10'; fi ;;
 esac
 # The JVM prints its options on stderr; these lines are not errors.
-{ stderr=$(run_nodetool "$1" 2>&1 >&3 3>&-); } 3>&1
+{ stderr=$(run_nodetool "$subcommand" 2>&1 >&3 3>&-); } 3>&1
 code=$?
 if [ "$code" -eq 0 ]; then echo end; fi
 case $code$stderr in [!0]*'Credentials required'*) no_credentials "JMX requires a login" ;; esac

@@ -17,19 +17,41 @@ const STOP_REBALANCE: &str = "DO $$ BEGIN PERFORM pg_catalog.citus_rebalance_sto
     WHEN OTHERS THEN NULL; END $$";
 
 operations! {
-    DRAIN = "citus.drain" (Host, Number)
-        => |node| on_coordinator(&[&rebalance(node, false, "pg_catalog.citus_rebalance_start(drain_only \
-            := true)")]);
-    ALLOW_SHARDS = "citus.allow-shards" (Host, Number)
-        => |node| on_coordinator(&[STOP_REBALANCE, &rebalance(node, true, "pg_catalog.citus_rebalance_start()")]);
-    ADD_NODE = "citus.add-node" (Host, Number) => |node| on_coordinator(&[&format!("SELECT pg_catalog.citus_add_node({})", address(node))]);
-    REMOVE_NODE = "citus.remove-node" (Host, Number)
-        => |node| on_coordinator(&[&format!("SELECT pg_catalog.citus_remove_node({})", address(node))]);
-    UPDATE_WORKER = "citus.update-worker" (Number, Host, Number) => |args| on_coordinator(&[&update_node(args)]);
+    DRAIN = "citus.drain" (Host, Number) => |node| {
+        on_coordinator(&[&rebalance(
+            node,
+            false,
+            "pg_catalog.citus_rebalance_start(drain_only := true)",
+        )])
+    };
+    ALLOW_SHARDS = "citus.allow-shards" (Host, Number) => |node| {
+        on_coordinator(&[
+            STOP_REBALANCE,
+            &rebalance(node, true, "pg_catalog.citus_rebalance_start()"),
+        ])
+    };
+    ADD_NODE = "citus.add-node" (Host, Number) => |node| {
+        on_coordinator(&[&format!(
+            "SELECT pg_catalog.citus_add_node({})",
+            address(node)
+        )])
+    };
+    REMOVE_NODE = "citus.remove-node" (Host, Number) => |node| {
+        on_coordinator(&[&format!(
+            "SELECT pg_catalog.citus_remove_node({})",
+            address(node)
+        )])
+    };
+    UPDATE_WORKER = "citus.update-worker" (Number, Host, Number)
+        => |args| on_coordinator(&[&update_node(args)]);
     /// The coordinator itself cannot be reached through `pg_dist_node`, which still has its old
     /// name.
-    UPDATE_COORDINATOR = "citus.update-coordinator" (Number, Host, Number)
-        => |args| change_argv(SCRIPT, &[&format!("SET statement_timeout = 0; {}", update_node(args))]);
+    UPDATE_COORDINATOR = "citus.update-coordinator" (Number, Host, Number) => |args| {
+        change_argv(
+            SCRIPT,
+            &[&format!("SET statement_timeout = 0; {}", update_node(args))],
+        )
+    };
 }
 
 fn address(node: &[&str]) -> String {

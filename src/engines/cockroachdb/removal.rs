@@ -31,9 +31,12 @@ const DECOMMISSION_TIMEOUT: Timeout = Timeout::seconds(180);
 const MIN_REPLICAS: usize = 3;
 
 operations! {
-    DRAIN = "cockroachdb.drain" (Number) => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=none"]);
-    DECOMMISSION = "cockroachdb.decommission" (Number) => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=all"]);
-    RECOMMISSION = "cockroachdb.recommission" (Number) => |args| change_argv(SCRIPT, &["recommission", args[0]]);
+    DRAIN = "cockroachdb.drain" (Number)
+        => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=none"]);
+    DECOMMISSION = "cockroachdb.decommission" (Number)
+        => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=all"]);
+    RECOMMISSION = "cockroachdb.recommission" (Number)
+        => |args| change_argv(SCRIPT, &["recommission", args[0]]);
 }
 
 const STALE_VOLUME_REASON: &str = "a decommissioned node can never rejoin the cluster";

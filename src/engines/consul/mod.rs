@@ -134,7 +134,8 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 }
 
 operations! {
-    FORCE_LEAVE = "consul.force-leave" (Text) => |args| ["consul", "force-leave", args[0]].map(str::to_owned).to_vec();
+    FORCE_LEAVE = "consul.force-leave" (Text)
+        => |args| ["consul", "force-leave", args[0]].map(str::to_owned).to_vec();
 }
 
 impl State {

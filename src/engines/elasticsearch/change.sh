@@ -1,5 +1,7 @@
-# Sends a change to the local node: method $1, path $2, body $3.
-response=$(get "$base$2" "$1" "$3") || true
+# Sends a change to the local node.
+method=$1 path=$2 body=$3
+
+response=$(get "$base$path" "$method" "$body") || true
 status=$(printf '%s\n' "$response" | tail -n 1)
 text="status $status: $(printf %s "${response%"$status"}")"
 case $status in

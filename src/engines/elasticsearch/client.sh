@@ -18,13 +18,15 @@ if [ -z "$password" ] && [ -r "${PROBE_PASSWORD_PATH-}" ]; then
   user=${PROBE_USERNAME:-elastic-internal-probe}
   password=$(cat "$PROBE_PASSWORD_PATH")
 fi
-# Requests URL $1. With a method $2 and a body $3, sends those, and also prints the status on the last line: 000 for no response.
+# Requests URL $url. With a method $request_method and a body $request_body, sends those, and also
+# prints the status on the last line: 000 for no response.
 get() {
+  url=$1 request_method=${2-} request_body=${3-}
   if command -v curl >/dev/null 2>&1; then
     if [ $# -gt 1 ]; then
-      set -- -X "$2" -H 'Content-Type: application/json' -d "$3" --max-time 40 -w '\n%{http_code}\n' "$1"
+      set -- -X "$request_method" -H 'Content-Type: application/json' -d "$request_body" --max-time 40 -w '\n%{http_code}\n' "$url"
     else
-      set -- --max-time 2 "$1"
+      set -- --max-time 2 "$url"
     fi
     set -- -sk -g --noproxy '*' --connect-timeout 1 "$@"
     if [ -z "$password" ]; then curl "$@"; return; fi

@@ -15,14 +15,24 @@ const SCRIPT: &str = concat!(
 );
 
 operations! {
-    SET_EXCLUSIONS = "elasticsearch.set-exclusions" (Optional(&Text)) => |args| set(EXCLUDE, args[0]);
-    SET_ALLOCATION = "elasticsearch.set-allocation" (Optional(&Word)) => |args| set(ENABLE, args[0]);
+    SET_EXCLUSIONS = "elasticsearch.set-exclusions" (Optional(&Text))
+        => |args| set(EXCLUDE, args[0]);
+    SET_ALLOCATION = "elasticsearch.set-allocation" (Optional(&Word))
+        => |args| set(ENABLE, args[0]);
     EXCLUDE_FROM_VOTING = "elasticsearch.exclude-from-voting" (Word) => |args| {
         let path = format!("/_cluster/voting_config_exclusions?node_names={}&timeout=30s", args[0]);
         change_argv(SCRIPT, &["POST", &path, ""])
     };
-    CLEAR_VOTING_EXCLUSIONS = "elasticsearch.clear-voting-exclusions" ()
-        => |_| change_argv(SCRIPT, &["DELETE", "/_cluster/voting_config_exclusions?wait_for_removal=false", ""]);
+    CLEAR_VOTING_EXCLUSIONS = "elasticsearch.clear-voting-exclusions" () => |_| {
+        change_argv(
+            SCRIPT,
+            &[
+                "DELETE",
+                "/_cluster/voting_config_exclusions?wait_for_removal=false",
+                "",
+            ],
+        )
+    };
 }
 
 /// Changes a persistent setting; an empty value resets it.

@@ -97,35 +97,70 @@ pub(super) fn console(
 const CLIENT: Parameter = OneOf(&["etcdctl", "script"]);
 
 operations! {
-    MOVE_LEADER = "etcd.move-leader" (CLIENT, Word) => |args| argv(args[0], &["move-leader", args[1]], change_script);
-    REMOVE_MEMBER = "etcd.remove-member" (CLIENT, Word) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
+    MOVE_LEADER = "etcd.move-leader" (CLIENT, Word)
+        => |args| argv(args[0], &["move-leader", args[1]], change_script);
+    REMOVE_MEMBER = "etcd.remove-member" (CLIENT, Word)
+        => |args| argv(args[0], &["member", "remove", args[1]], change_script);
     /// The host in the member's peer URL.
-    REMOVE_REJOINED = "etcd.remove-rejoined" (Word) => |args| change_argv(REMOVE_REJOINED_SCRIPT, args);
-    LIST_MEMBERS = "etcd.list-members" (CLIENT) => |args| argv(args[0], &["member", "list"], change_script);
+    REMOVE_REJOINED = "etcd.remove-rejoined" (Word)
+        => |args| change_argv(REMOVE_REJOINED_SCRIPT, args);
+    LIST_MEMBERS = "etcd.list-members" (CLIENT)
+        => |args| argv(args[0], &["member", "list"], change_script);
     /// The name, and the scheme and address of the peer URL.
     ADD_LEARNER = "etcd.add-learner" (CLIENT, Word, OneOf(&["http", "https"]), Host) => |args| {
         let url = format!("--peer-urls={}://{}", args[2], args[3]);
         argv(args[0], &["member", "add", args[1], "--learner", &url], change_script)
     };
     /// The address of the peer URL; see [`id_lookup`].
-    PROMOTE_LEARNER = "etcd.promote-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "promote", args[1]], change_script);
+    PROMOTE_LEARNER = "etcd.promote-learner" (CLIENT, Host)
+        => |args| argv(args[0], &["member", "promote", args[1]], change_script);
     /// The address of the peer URL; see [`id_lookup`].
-    REMOVE_LEARNER = "etcd.remove-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
+    REMOVE_LEARNER = "etcd.remove-learner" (CLIENT, Host)
+        => |args| argv(args[0], &["member", "remove", args[1]], change_script);
     /// The old and the new pod of the only member; [`id_lookup`] makes them its ID and its new URL.
-    UPDATE_PEER_URL = "etcd.update-peer-url" (CLIENT, Word, Text)
-        => |args| argv(args[0], &["member", "update", args[1], &format!("--peer-urls={}", args[2])], change_script);
+    UPDATE_PEER_URL = "etcd.update-peer-url" (CLIENT, Word, Text) => |args| {
+        argv(
+            args[0],
+            &[
+                "member",
+                "update",
+                args[1],
+                &format!("--peer-urls={}", args[2]),
+            ],
+            change_script,
+        )
+    };
     /// The data directory, and the member.
-    READ_POSITION = "etcd.read-position" (Optional(&Path), Word) => |args| server(args[0], args[1], LOOPBACK, &[], &[]);
+    READ_POSITION = "etcd.read-position" (Optional(&Path), Word)
+        => |args| server(args[0], args[1], LOOPBACK, &[], &[]);
     /// The data directory, and the member.
-    FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Word)
-        => |args| server(args[0], args[1], LOOPBACK, &[], &["ETCD_FORCE_NEW_CLUSTER=true".to_owned()]);
+    FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Word) => |args| {
+        server(
+            args[0],
+            args[1],
+            LOOPBACK,
+            &[],
+            &["ETCD_FORCE_NEW_CLUSTER=true".to_owned()],
+        )
+    };
     /// The data directory; the name, and the scheme and address of the peer URL; its options for
     /// TLS; the names and addresses of the others.
-    JOIN = "etcd.join" (Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text)) [Word, Host] => |args| {
-        let others: Vec<_> = args[5..].chunks(2).map(|other| format!("{}={}://{}", other[0], args[2], other[1])).collect();
-        let tls: Vec<_> = args[4].split(' ').filter_map(peer_variable).collect();
-        server(args[0], args[1], &format!("{}://{}", args[2], args[3]), &others, &tls)
-    };
+    JOIN = "etcd.join"
+        (Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text)) [Word, Host]
+        => |args| {
+            let others: Vec<_> = args[5..]
+                .chunks(2)
+                .map(|other| format!("{}={}://{}", other[0], args[2], other[1]))
+                .collect();
+            let tls: Vec<_> = args[4].split(' ').filter_map(peer_variable).collect();
+            server(
+                args[0],
+                args[1],
+                &format!("{}://{}", args[2], args[3]),
+                &others,
+                &tls,
+            )
+        };
 }
 
 /// Raft logs its state once the data directory is complete. A forced cluster serves once it has

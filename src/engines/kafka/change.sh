@@ -15,12 +15,14 @@ write_plan() {
 }
 case $action in
 reassign)
-  write_plan "$3"
+  reassignment=$3 throttle=${4-}
+  write_plan "$reassignment"
   if [ -z "$partitions" ]; then ok; fi
-  attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute ${4:+--throttle "$4"}
+  attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute ${throttle:+--throttle "$throttle"}
   ;;
 remove-throttle)
-  write_plan "$3"
+  reassignment=$3
+  write_plan "$reassignment"
   attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --verify
   # During a reassignment, the tool succeeds without removing anything.
   case $output in
@@ -29,8 +31,9 @@ remove-throttle)
   esac
   ;;
 remove-controller)
+  directory_id=$3
   if is_voter; then
-    attempt tool kafka-metadata-quorum remove-controller --controller-id "$id" --controller-directory-id "$3"
+    attempt tool kafka-metadata-quorum remove-controller --controller-id "$id" --controller-directory-id "$directory_id"
   fi
   ;;
 add-controller)

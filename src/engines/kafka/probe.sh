@@ -1,4 +1,7 @@
-if [ "$1" = kafka-voters ]; then
+# Prints the voters, or else the topics and the identity of this server. Changes nothing.
+probe_id=$1
+
+if [ "$probe_id" = kafka-voters ]; then
   print_section voters tool kafka-metadata-quorum describe --replication || exit
 else
   # A controller without a broker does not list topics.

@@ -35,13 +35,18 @@ const SCRIPT: &str = concat!(
 );
 
 operations! {
-    REASSIGN = "kafka.reassign" (Number, Json) => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
+    REASSIGN = "kafka.reassign" (Number, Json)
+        => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
     REASSIGN_THROTTLED = "kafka.reassign-throttled" (Number, Json, Number)
         => |args| change_argv(SCRIPT, &["reassign", args[0], args[1], args[2]]);
-    REMOVE_THROTTLE = "kafka.remove-throttle" (Number, Json) => |args| change_argv(SCRIPT, &["remove-throttle", args[0], args[1]]);
-    REMOVE_CONTROLLER = "kafka.remove-controller" (Number, Word) => |args| change_argv(SCRIPT, &["remove-controller", args[0], args[1]]);
-    ADD_CONTROLLER = "kafka.add-controller" (Number) => |args| change_argv(SCRIPT, &["add-controller", args[0]]);
-    UNREGISTER = "kafka.unregister" (Number) => |args| change_argv(SCRIPT, &["unregister", args[0]]);
+    REMOVE_THROTTLE = "kafka.remove-throttle" (Number, Json)
+        => |args| change_argv(SCRIPT, &["remove-throttle", args[0], args[1]]);
+    REMOVE_CONTROLLER = "kafka.remove-controller" (Number, Word)
+        => |args| change_argv(SCRIPT, &["remove-controller", args[0], args[1]]);
+    ADD_CONTROLLER = "kafka.add-controller" (Number)
+        => |args| change_argv(SCRIPT, &["add-controller", args[0]]);
+    UNREGISTER = "kafka.unregister" (Number)
+        => |args| change_argv(SCRIPT, &["unregister", args[0]]);
     /// The input of a command in a new pod that needs none.
     NO_INPUT = "kafka.no-input" () => |_| vec!["true".to_owned()];
 }

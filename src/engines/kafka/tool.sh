@@ -9,6 +9,7 @@ for server_config in "$started_with" /opt/kafka/config/server.properties /opt/bi
   if [ -r "$server_config" ]; then break; fi
 done
 # Prints the last value of a setting. Certificates in the file continue over several lines.
+# shellcheck disable=SC2016 # the last line, for sed
 setting() { sed -n -e :a -e '/\\$/{$!N;s/\\\n *//;ta' -e '}' -e "/^$1 *=/h" -e '${x;s/^[^=]*= *//p;}' "$server_config"; }
 # Prints the first part of a list setting $1 that the group of the pattern $2 matches.
 list_entry() { setting "$1" | tr ',' '\n' | sed -n "s/ //g;\\|^$2\$|{s|^$2\$|\\1|p;q;}"; }

@@ -16,16 +16,20 @@ operations! {
     /// The candidate, and its rivals.
     FREEZE = "mongodb.freeze" (Host) [Host] => |args| script(include_str!("freeze.sh"), args);
     /// What becomes of the primary, the candidate, and its rivals.
-    STEP_DOWN = "mongodb.step-down" (OneOf(&["hold", "release"]), Host) [Host] => |args| script(include_str!("step-down.sh"), args);
+    STEP_DOWN = "mongodb.step-down" (OneOf(&["hold", "release"]), Host) [Host]
+        => |args| script(include_str!("step-down.sh"), args);
     DESCRIBE = "mongodb.describe" () => |args| script(include_str!("describe.sh"), args);
     /// The name of the replica set.
-    SEED = "mongodb.seed" (Word) => |args| in_helper_pod(include_str!("seed.sh"), &[HELPER_INPUT, args[0]]);
+    SEED = "mongodb.seed" (Word)
+        => |args| in_helper_pod(include_str!("seed.sh"), &[HELPER_INPUT, args[0]]);
     /// The mount paths.
-    READ_POSITION = "mongodb.read-position" () [Path] => |args| in_helper_pod(include_str!("read-position.sh"), args);
+    READ_POSITION = "mongodb.read-position" () [Path]
+        => |args| in_helper_pod(include_str!("read-position.sh"), args);
     /// The pods of the other members that keep their votes.
     FORCE = "mongodb.force" () [Word] => |args| script(include_str!("force.sh"), args);
     /// The pod of the member.
-    RESTORE_VOTE = "mongodb.restore-vote" (Word) => |args| script(include_str!("restore-vote.sh"), args);
+    RESTORE_VOTE = "mongodb.restore-vote" (Word)
+        => |args| script(include_str!("restore-vote.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[(DESCRIBE, SEED)];

@@ -4,6 +4,7 @@ key_file=/var/lib/mongodb-mms-automation/authentication/keyfile
 if [ -z "$password" ] && [ -r "$key_file" ]; then
   user=__system password=$(tr -d '[:space:]' <"$key_file") database=local
 fi
+# shellcheck disable=SC2016 # JavaScript
 output=$(evaluate '
 var server = logIn();
 function plain(key, value) { return value && value.$numberLong ? Number(value.$numberLong) : value; }

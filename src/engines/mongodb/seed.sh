@@ -1,7 +1,11 @@
-# Runs in a helper pod: makes an empty data directory that of a member of the replica set $2, so that no start script can initiate another one.
-# The member gets the real configuration with the first heartbeat, and then the data. $1 is a file with the output of `describe.sh`.
-wait_for_input "$1"
-read -r per_database for_indexes dir <"$1" || [ -n "$dir" ]
+# Runs in a helper pod: makes an empty data directory that of a member of the replica set
+# $replica_set, so that no start script can initiate another one. The member gets the real
+# configuration with the first heartbeat, and then the data. $input_file is a file with the output
+# of `describe.sh`.
+input_file=$1 replica_set=$2
+
+wait_for_input "$input_file"
+read -r per_database for_indexes dir <"$input_file" || [ -n "$dir" ]
 mkdir -p "$dir"
 start_standalone "$dir" "$per_database" "$for_indexes"
 attempt evaluate '
@@ -9,6 +13,6 @@ var local = logIn().getSiblingDB("local"), config = {_id: args[0], version: 1, p
 // Of two configurations with the same version, that of the later term wins. Terms exist since 4.4.
 var version = run(local, {buildInfo: 1}).versionArray;
 if (version[0] * 10 + version[1] >= 44) config.term = NumberLong("0");
-if (!local.getCollection("system.replset").findOne()) run(local, {insert: "system.replset", documents: [config]});' "$2"
+if (!local.getCollection("system.replset").findOne()) run(local, {insert: "system.replset", documents: [config]});' "$replica_set"
 stop_standalone
 ok

@@ -1,12 +1,14 @@
-# Starts a server without a network on the data directory $1, for `evaluate`. $2 and $3 are "true" if it has a directory for each database,
-# and one for indexes.
+# Starts a server without a network on the data directory $db_path, for `evaluate`.
+# $has_database_directories and $has_index_directory are "true" if it has a directory for each
+# database, and one for indexes.
 start_standalone() {
+  db_path=$1 has_database_directories=$2 has_index_directory=$3
   options=
-  if [ "$2" = true ]; then options=--directoryperdb; fi
-  if [ "$3" = true ]; then options="$options --wiredTigerDirectoryForIndexes"; fi
-  password= MONGODB_PORT_NUMBER=27017
+  if [ "$has_database_directories" = true ]; then options=--directoryperdb; fi
+  if [ "$has_index_directory" = true ]; then options="$options --wiredTigerDirectoryForIndexes"; fi
+  password='' MONGODB_PORT_NUMBER=27017
   # shellcheck disable=SC2086 # several words
-  mongod --dbpath "$1" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
+  mongod --dbpath "$db_path" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
     --setParameter disableLogicalSessionCacheRefresh=true >"$TMPDIR/mongod.log" &
   server=$! polls=3600
   until evaluate 'isPrimary(logIn());' >/dev/null 2>&1; do

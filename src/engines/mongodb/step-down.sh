@@ -1,20 +1,21 @@
-# Hands the role of the local primary to the member $2. The arguments after it are frozen. If $1 is `hold`, the local member stays so.
+# Hands the role of the local primary to the candidate, whose rivals are frozen.
 output=$(evaluate '
-var local = logIn(), candidate = logIn(args[1]), frozen = [];
-for (var host of args.slice(2)) frozen.push(logIn(host));
+var staysFrozen = args[0] === "hold", candidateHost = args[1], rivals = args.slice(2);
+var local = logIn(), candidate = logIn(candidateHost), frozen = [];
+for (var host of rivals) frozen.push(logIn(host));
 try {
   if (isPrimary(local)) {
     // Writes block while it waits for the candidate. Before 4.2 it closes this connection.
-    try { run(local, {replSetStepDown: args[0] === "hold" ? 86400 : 60, secondaryCatchUpPeriodSecs: 4}); }
+    try { run(local, {replSetStepDown: staysFrozen ? 86400 : 60, secondaryCatchUpPeriodSecs: 4}); }
     catch (error) { if (isPrimary(local = logIn())) throw error; }
   }
   // Without the handover, nobody calls an election for ten seconds. A call while one is under way fails, and does no harm.
   for (var polls = 1; !isPrimary(candidate); polls++) {
-    if (polls > 150) throw new Error(args[1] + " was not elected");
+    if (polls > 150) throw new Error(candidateHost + " was not elected");
     if (polls % 10 === 0) try { run(candidate, {replSetStepUp: 1}); } catch (error) {}
     sleep(100);
   }
-  if (args[0] === "hold") local = null;
+  if (staysFrozen) local = null;
 } finally {
   // A primary refuses this, and every freeze expires.
   for (var member of frozen.concat(local ? [local] : [])) try { run(member, {replSetFreeze: 0}); } catch (error) {}

@@ -1,8 +1,10 @@
-# Runs in a helper pod: loads a dump of the primary into a new data directory. It never deletes a database that it has not created.
-# $1 file with the output of `describe.sh` from the primary, $2 its host, $3 its port.
-wait_for_input "$1"
-read -r version _ dir <"$1" || [ -n "$dir" ]
-dir=${dir%/} primary_host=$2 primary_port=$3
+# Runs in a helper pod: loads a dump of the primary into a new data directory. It never deletes a
+# database that it has not created. $input_file has the output of `describe.sh` from the primary.
+input_file=$1 primary_host=$2 primary_port=$3
+
+wait_for_input "$input_file"
+read -r version _ dir <"$input_file" || [ -n "$dir" ]
+dir=${dir%/}
 # The first exists while the directory is incomplete, the second until `demote.sh` has attached the server.
 work=$dir/.kubectl-stateful-cloning cloned=$dir/.kubectl-stateful-cloned socket=/dev/shm/clone.sock
 at_primary() { "$@" -h "$primary_host" -P "$primary_port" -u "${user:-root}"; }
@@ -31,7 +33,7 @@ load() {
     fixed="$fixed --user=mysql"
   fi
 
-  state= has_gtids=1
+  state='' has_gtids=1
   # shellcheck disable=SC2086 # several words
   case $version in
     *MariaDB*)

@@ -23,56 +23,104 @@ const ON_OFF: Parameter = OneOf(&["ON", "OFF"]);
 
 operations! {
     ACCOUNT = "mysql.account" () => |args| script(include_str!("promotion/account.sh"), args);
-    TEST_CONNECTION = "mysql.test-connection" (Host, Number) => |args| script(include_str!("promotion/test-connection.sh"), args);
+    TEST_CONNECTION = "mysql.test-connection" (Host, Number)
+        => |args| script(include_str!("promotion/test-connection.sh"), args);
     FENCE = "mysql.fence" () => |args| script(include_str!("promotion/fence.sh"), args);
     UNFENCE = "mysql.unfence" () => |args| script(include_str!("promotion/unfence.sh"), args);
-    EXECUTED_GTIDS = "mysql.executed-gtids" () => |args| script(include_str!("promotion/executed-gtids.sh"), args);
+    EXECUTED_GTIDS = "mysql.executed-gtids" ()
+        => |args| script(include_str!("promotion/executed-gtids.sh"), args);
     CATCH_UP = "mysql.catch-up" () => |args| script(include_str!("promotion/catch-up.sh"), args);
-    SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/set-variables.sh"), args);
-    DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/demote.sh"), args);
-    RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/reset-replica.sh"), args);
-    DISCONNECT_CLIENTS = "mysql.disconnect-clients" ()
-        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
+    SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF]
+        => |args| script(include_str!("promotion/set-variables.sh"), args);
+    DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF]
+        => |args| script(include_str!("promotion/demote.sh"), args);
+    RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF]
+        => |args| script(include_str!("promotion/reset-replica.sh"), args);
+    DISCONNECT_CLIENTS = "mysql.disconnect-clients" () => |args| {
+        script(
+            concat!(
+                include_str!("../disconnect.sh"),
+                include_str!("promotion/disconnect-clients.sh")
+            ),
+            args,
+        )
+    };
     PROMOTE = "mysql.promote" () => |args| script(include_str!("promotion/promote.sh"), args);
-    CANCEL_PROMOTION = "mysql.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
-    CHANGE_SOURCE = "mysql.change-source" (Host, Number) => |args| script(include_str!("promotion/change-source.sh"), args);
-    CREDENTIALS = "mysql.credentials" () => |args| script(include_str!("promotion/credentials.sh"), args);
-    SAVE_CREDENTIALS = "mysql.save-credentials" () => |args| script(include_str!("promotion/save-credentials.sh"), args);
+    CANCEL_PROMOTION = "mysql.cancel-promotion" ()
+        => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
+    CHANGE_SOURCE = "mysql.change-source" (Host, Number)
+        => |args| script(include_str!("promotion/change-source.sh"), args);
+    CREDENTIALS = "mysql.credentials" ()
+        => |args| script(include_str!("promotion/credentials.sh"), args);
+    SAVE_CREDENTIALS = "mysql.save-credentials" ()
+        => |args| script(include_str!("promotion/save-credentials.sh"), args);
     READ_SAVED_CREDENTIALS = "mysql.read-saved-credentials" ()
         => |args| script(include_str!("promotion/read-saved-credentials.sh"), args);
     DELETE_SAVED_CREDENTIALS = "mysql.delete-saved-credentials" ()
         => |args| script(include_str!("promotion/delete-saved-credentials.sh"), args);
     DESCRIBE = "mysql.describe" () => |args| script(include_str!("promotion/describe.sh"), args);
-    SET_GROUP_PRIMARY = "mysql.set-group-primary" (Word)
-        => |args| script(include_str!("promotion/set-group-primary.sh"), &[args[0], GROUP_TIMEOUT_SECONDS]);
-    STOP_WRITES = "mysql.stop-writes" (PERSISTENCE)
-        => |args| script(concat!(include_str!("promotion/stop-writes.sh"), include_str!("promotion/fence.sh")), args);
-    END_POSITION = "mysql.end-position" () => |args| script(include_str!("promotion/end-position.sh"), args);
-    WAIT_FOR_POSITION = "mysql.wait-for-position" () => |args| script(include_str!("promotion/wait-for-position.sh"), args);
-    PARK = "mysql.park" (OneOf(&["park", "resume"])) => |args| script(include_str!("promotion/park.sh"), args);
+    SET_GROUP_PRIMARY = "mysql.set-group-primary" (Word) => |args| {
+        script(
+            include_str!("promotion/set-group-primary.sh"),
+            &[args[0], GROUP_TIMEOUT_SECONDS],
+        )
+    };
+    STOP_WRITES = "mysql.stop-writes" (PERSISTENCE) => |args| {
+        script(
+            concat!(
+                include_str!("promotion/stop-writes.sh"),
+                include_str!("promotion/fence.sh")
+            ),
+            args,
+        )
+    };
+    END_POSITION = "mysql.end-position" ()
+        => |args| script(include_str!("promotion/end-position.sh"), args);
+    WAIT_FOR_POSITION = "mysql.wait-for-position" ()
+        => |args| script(include_str!("promotion/wait-for-position.sh"), args);
+    PARK = "mysql.park" (OneOf(&["park", "resume"]))
+        => |args| script(include_str!("promotion/park.sh"), args);
     FOLLOW = "mysql.follow" () => |args| script(include_str!("promotion/follow.sh"), args);
     HAND_OVER = "mysql.hand-over" () => |args| script(include_str!("promotion/hand-over.sh"), args);
-    KEEP_SOURCE = "mysql.keep-source" (PERSISTENCE) => |args| script(include_str!("promotion/keep-source.sh"), args);
-    TAKE_OVER = "mysql.take-over" () => |_| with_start_position(include_str!("promotion/take-over.sh"));
+    KEEP_SOURCE = "mysql.keep-source" (PERSISTENCE)
+        => |args| script(include_str!("promotion/keep-source.sh"), args);
+    TAKE_OVER = "mysql.take-over" ()
+        => |_| with_start_position(include_str!("promotion/take-over.sh"));
     START_POSITION = "mysql.start-position" () => |_| with_start_position("ok \"$first\"");
-    SOURCE_OPTIONS = "mysql.source-options" () => |_| with_start_position(include_str!("promotion/source-options.sh"));
+    SOURCE_OPTIONS = "mysql.source-options" ()
+        => |_| with_start_position(include_str!("promotion/source-options.sh"));
     CLONE_WRITABLE = "mysql.clone-writable" (Host, Number) => |args| clone("ok", args);
-    CLONE = "mysql.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only.sh"), args);
-    CLONE_MARIADB = "mariadb.clone" (Host, Number) => |args| clone(include_str!("promotion/start-read-only-mariadb.sh"), args);
-    LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text) => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
+    CLONE = "mysql.clone" (Host, Number)
+        => |args| clone(include_str!("promotion/start-read-only.sh"), args);
+    CLONE_MARIADB = "mariadb.clone" (Host, Number)
+        => |args| clone(include_str!("promotion/start-read-only-mariadb.sh"), args);
+    LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text)
+        => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
     LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text)
         => |args| limit_data_loss(include_str!("promotion/measure-data-loss-mariadb.sh"), args);
-    BOOTSTRAP_GALERA = "mysql.bootstrap-galera" () => |args| script(include_str!("recovery/bootstrap-galera.sh"), args);
-    BOOTSTRAP_GROUP = "mysql.bootstrap-group" () => |_| in_group(include_str!("recovery/bootstrap-group.sh"));
+    BOOTSTRAP_GALERA = "mysql.bootstrap-galera" ()
+        => |args| script(include_str!("recovery/bootstrap-galera.sh"), args);
+    BOOTSTRAP_GROUP = "mysql.bootstrap-group" ()
+        => |_| in_group(include_str!("recovery/bootstrap-group.sh"));
     JOIN_GROUP = "mysql.join-group" () => |_| in_group(include_str!("recovery/join-group.sh"));
-    READ_GALERA = "mysql.read-galera" () [Path] => |args| on_volume(include_str!("recovery/read-galera.sh"), args);
-    PREPARE_GALERA = "mysql.prepare-galera" (OneOf(&["found", "join"])) [Path] => |args| on_volume(include_str!("recovery/prepare-galera.sh"), args);
-    SEED_GALERA = "mysql.seed-galera" () => |_| on_volume(include_str!("recovery/seed-galera.sh"), &[HELPER_INPUT]);
-    READ_GROUP = "mysql.read-group" () [Path] => |args| on_volume(include_str!("recovery/read-group.sh"), args);
-    RENAME_RELAY_LOGS = "mysql.rename-relay-logs" (Word, Word) [Path] => |args| on_volume(include_str!("recovery/rename-relay-logs.sh"), args);
-    START_READ_ONLY = "mysql.start-read-only" () => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
-    START_READ_ONLY_MARIADB = "mariadb.start-read-only" ()
-        => |_| change_argv(&[CLIENT, include_str!("promotion/start-read-only-mariadb.sh")].concat(), &[HELPER_INPUT]);
+    READ_GALERA = "mysql.read-galera" () [Path]
+        => |args| on_volume(include_str!("recovery/read-galera.sh"), args);
+    PREPARE_GALERA = "mysql.prepare-galera" (OneOf(&["found", "join"])) [Path]
+        => |args| on_volume(include_str!("recovery/prepare-galera.sh"), args);
+    SEED_GALERA = "mysql.seed-galera" ()
+        => |_| on_volume(include_str!("recovery/seed-galera.sh"), &[HELPER_INPUT]);
+    READ_GROUP = "mysql.read-group" () [Path]
+        => |args| on_volume(include_str!("recovery/read-group.sh"), args);
+    RENAME_RELAY_LOGS = "mysql.rename-relay-logs" (Word, Word) [Path]
+        => |args| on_volume(include_str!("recovery/rename-relay-logs.sh"), args);
+    START_READ_ONLY = "mysql.start-read-only" ()
+        => |_| change_argv(include_str!("promotion/start-read-only.sh"), &[HELPER_INPUT]);
+    START_READ_ONLY_MARIADB = "mariadb.start-read-only" () => |_| {
+        change_argv(
+            &[CLIENT, include_str!("promotion/start-read-only-mariadb.sh")].concat(),
+            &[HELPER_INPUT],
+        )
+    };
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
@@ -137,7 +185,7 @@ fn limit_data_loss(measure: &str, args: &[&str]) -> Vec<String> {
     let start = format!(
         "wait_for_input {HELPER_INPUT}\ndir=$(cut -d ' ' -f 3- {HELPER_INPUT})\nmeasure() {{\n"
     );
-    let end = "}\nmeasured=$(measure \"$1\" \"$2\" \"$dir\")\n";
+    let end = "}\nmeasured=$(measure \"$@\" \"$dir\")\n";
     change_argv(
         &[
             &start,

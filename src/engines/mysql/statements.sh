@@ -77,8 +77,9 @@ make_writable() {
 # Sets variables that exist on this server; names and values alternate.
 set_variables() {
   while [ "$#" -gt 1 ]; do
-    exists=$(sql "SHOW GLOBAL VARIABLES LIKE '$1';")
-    if [ -n "$exists" ]; then sql "$set_global $1 = $2;"; fi
+    variable=$1 new_value=$2
+    exists=$(sql "SHOW GLOBAL VARIABLES LIKE '$variable';")
+    if [ -n "$exists" ]; then sql "$set_global $variable = $new_value;"; fi
     shift 2
   done
 }
@@ -101,16 +102,18 @@ forget_read_only() {
   remove_read_only_option
   if [ "$set_global" = 'SET PERSIST' ]; then sql 'RESET PERSIST IF EXISTS super_read_only; RESET PERSIST IF EXISTS read_only;'; fi
 }
-# Prints the value of a column of the replication status. Its name has $1 before Source or Master, and $2 after it.
+# Prints the value of a column of the replication status. Its name has $column_prefix before Source
+# or Master, and $column_suffix after it.
 replica_status() {
+  column_prefix=$1 column_suffix=$2
   run_client --vertical -e "SHOW $replica STATUS" | while read -r name value; do
-    case $name in "$1Master$2:" | "$1Source$2:") printf '%s\n' "$value" ;; esac
+    case $name in "${column_prefix}Master$column_suffix:" | "${column_prefix}Source$column_suffix:") printf '%s\n' "$value" ;; esac
   done
 }
 # Makes MariaDB continue after the last transaction of each domain. gtid_current_pos would leave out those of an earlier server_id.
 continue_after_last_gtid() {
   gtids=$(sql "SELECT REPLACE(CONCAT_WS(' ', @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos), ',', ' ');")
-  last= domain=
+  last='' domain=''
   # shellcheck disable=SC2086 # several words
   for one in $(printf '%s\n' $gtids | sort -t - -k 1,1n -k 3,3nr); do
     if [ "${one%%-*}" != "$domain" ]; then last=${last:+$last,}$one domain=${one%%-*}; fi

@@ -9,7 +9,7 @@ settings() {
     cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
     case ${cmdline%%
 *} in *nats-server) ;; *) continue ;; esac
-    file= previous=
+    file='' previous=''
     for word in $cmdline; do
       case $previous in -c | --c | -config | --config) file=$word ;; esac
       case $word in -c=* | --c=* | -config=* | --config=*) file=${word#*=} ;; esac
@@ -20,6 +20,7 @@ settings() {
   done
 }
 # Moves the first word of $text to $word. Without quotes it ends at the pattern $1.
+# shellcheck disable=SC2295 # a pattern
 take_word() {
   case $text in
     \"*) text=${text#?} && word=${text%%\"*} && text=${text#*\"} ;;
@@ -30,7 +31,7 @@ take_word() {
 # Prints each value of a configuration after its path, in which blocks without a name are numbered: `/accounts/SYS/users/1/user admin`.
 # The format is a superset of JSON; unquoted values that start with $ are variables.
 flatten() {
-  path= key= blocks=0 end_of_key='[][:space:],;:={}[]' end_of_value='[][:space:],;}]'
+  path='' key='' blocks=0 end_of_key='[][:space:],;:={}[]' end_of_value='[][:space:],;}]'
   while read -r text || [ -n "$text" ]; do
     while [ -n "$text" ]; do
       case ${key:+value}:$text in
@@ -38,9 +39,9 @@ flatten() {
       esac
       case $text in
         [[:space:]:=]*) text=${text#?} ;;
-        [,\;]*) key= text=${text#?} ;;
-        \[* | \{*) blocks=$((blocks + 1)) && path=$path/${key:-$blocks} key= text=${text#?} ;;
-        \]* | \}*) path=${path%/*} key= text=${text#?} ;;
+        [,\;]*) key='' text=${text#?} ;;
+        \[* | \{*) blocks=$((blocks + 1)) && path=$path/${key:-$blocks} key='' text=${text#?} ;;
+        \]* | \}*) path=${path%/*} key='' text=${text#?} ;;
         *)
           if [ -z "$key" ]; then take_word "$end_of_key" && key=${word##*/} && continue; fi
           written=$text
@@ -64,14 +65,15 @@ login() {
   printf 'CONNECT {"user":"%s","pass":"%s","verbose":false,"name":"kubectl-stateful"}\r\n' "$(escaped "${user#* }")" "$(escaped "${password#* }")"
 }
 # Sends a request as the system account and prints the response, which is one line.
-request() { # SUBJECT [TEXT]
+request() {
+  request_subject=$1 payload=${2-}
   login=$(login)
   if [ -z "$login" ]; then
     failed "the server configuration has no user with a password in the system account"
   fi
   inbox=_INBOX.kubectl-stateful.$(hostname).$$
   {
-    printf '%s\r\nSUB %s 1\r\nPUB %s %s %s\r\n%s\r\n' "$login" "$inbox" "$1" "$inbox" "${#2}" "${2-}"
+    printf '%s\r\nSUB %s 1\r\nPUB %s %s %s\r\n%s\r\n' "$login" "$inbox" "$request_subject" "$inbox" "${#payload}" "$payload"
     # Keeps the connection open until the response arrives. Then the reader exits, and the next PING ends the loop.
     for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15; do
       sleep 0.2

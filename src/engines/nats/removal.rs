@@ -28,7 +28,8 @@ const META_GROUP_TIMEOUT: Timeout = Timeout::seconds(60);
 const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
 
 operations! {
-    STEP_DOWN = "nats.step-down" () => |_| change_argv(SCRIPT, &["change", "$JS.API.META.LEADER.STEPDOWN", "", "none"]);
+    STEP_DOWN = "nats.step-down" ()
+        => |_| change_argv(SCRIPT, &["change", "$JS.API.META.LEADER.STEPDOWN", "", "none"]);
     DRAIN = "nats.drain" (Word) => |args| change_argv(SCRIPT, &["empty", args[0]]);
     REMOVE_PEER = "nats.remove-peer" (Word, Word) => |args| {
         let body = serde_json::json!({"peer": args[0], "peer_id": args[1]}).to_string();

@@ -9,15 +9,29 @@ use crate::engine::script::change_argv;
 /// Concatenates the scripts of a command.
 macro_rules! script {
     ($($name:literal),+) => {
-        concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), $(include_str!(concat!("promotion/", $name))),+)
+        concat!(
+            include_str!("../env_or_file.sh"),
+            include_str!("client.sh"),
+            $(include_str!(concat!("promotion/", $name))),+
+        )
     };
 }
 
 operations! {
-    TEST_API_ACCESS = "patroni.test-api-access" () => |args| change_argv(script!("post.sh", "test-api-access.sh"), args);
+    TEST_API_ACCESS = "patroni.test-api-access" ()
+        => |args| change_argv(script!("post.sh", "test-api-access.sh"), args);
     SWITCHOVER = "patroni.switchover" (Word, Word) => |args| {
         let body = json!({"leader": args[0], "candidate": args[1]}).to_string();
-        change_argv(script!("../../postgres/server.sh", "require-streaming.sh", "post.sh", "leader.sh", "switchover.sh"), &[args[0], args[1], &body])
+        change_argv(
+            script!(
+                "../../postgres/server.sh",
+                "require-streaming.sh",
+                "post.sh",
+                "leader.sh",
+                "switchover.sh"
+            ),
+            &[args[0], args[1], &body],
+        )
     };
     WAIT_FOR_SWITCHOVER_EXPIRY = "patroni.wait-for-switchover-expiry" (Word, Word)
         => |args| change_argv(script!("leader.sh", "wait-for-switchover-expiry.sh"), args);

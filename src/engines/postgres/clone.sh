@@ -1,4 +1,5 @@
-# Runs in a helper pod: clones the primary onto an empty volume. It never deletes a database. The arguments are those of rejoin.sh.
+# Runs in a helper pod: clones the primary onto an empty volume. It never deletes a database.
+# Uses $dir and $public_conninfo of `connect-helper.sh`, and sets $method for `finish-standby.sh`.
 new=$dir/kubectl-stateful.new   # the copy is incomplete
 copy=$dir/kubectl-stateful.copy # the copy is complete, and is moved to $dir
 if [ ! -e "$copy" ] && [ ! -e "$dir/backup_label" ]; then

@@ -4,7 +4,7 @@ to_hex() { printf %s "$1" | od -An -v -tx1 | tr -d ' \n'; }
 from_hex() {
   case $1 in *[!0-9a-f]*) failed "the other member has sent unexpected characters" ;; esac
   if [ "${#1}" -gt 2046 ]; then failed "the other member has sent more than the 1023 bytes of a connection string"; fi
-  escapes= digits=$1
+  escapes='' digits=$1
   while [ "${#digits}" -ge 2 ]; do
     byte=$((0x${digits%"${digits#??}"})) digits=${digits#??}
     if [ "$byte" -lt 32 ]; then failed "the other member has sent control characters"; fi

@@ -27,6 +27,8 @@ use crate::engine::{
     RemovalMethod, Restart, Resync,
 };
 use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
+#[cfg(test)]
+pub(super) use promotion::PROMOTION_PROBES;
 pub(super) use promotion::{
     Failover, PromotionCheck, check_unlogged_tables, describe_data_loss, measure_data_loss,
 };

@@ -35,45 +35,101 @@ operations! {
         => |args| script(include_str!("promotion/set-sync-standbys.sh"), args);
     RESTORE_SYNC_STANDBYS = "postgres.restore-sync-standbys" ()
         => |args| script(include_str!("promotion/restore-sync-standbys.sh"), args);
-    SHOW_CONNINFO = "postgres.show-conninfo" () => |args| script(include_str!("promotion/show-conninfo.sh"), args);
-    CONFIGURE_STANDBY = "postgres.configure-standby" (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
-        => |args| script(concat!(include_str!("promotion/next-start.sh"), include_str!("promotion/configure-standby.sh")), args);
-    TAKE_PLACE = "postgres.take-place" (OneOf(&["copy", "keep"]), Optional(&Word))
-        => |args| script(concat!(include_str!("promotion/next-start.sh"), include_str!("promotion/take-place.sh")), args);
-    RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);
-    STOP = "postgres.stop" () [Text] => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
-    STOP_ON_REQUEST = "postgres.stop-on-request" () => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
-    TEST_RESTORE_COMMAND = "postgres.test-restore-command" () => |args| script(include_str!("promotion/test-restore-command.sh"), args);
-    DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()
-        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
+    SHOW_CONNINFO = "postgres.show-conninfo" ()
+        => |args| script(include_str!("promotion/show-conninfo.sh"), args);
+    CONFIGURE_STANDBY = "postgres.configure-standby"
+        (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
+        => |args| {
+            script(
+                concat!(
+                    include_str!("promotion/next-start.sh"),
+                    include_str!("promotion/configure-standby.sh")
+                ),
+                args,
+            )
+        };
+    TAKE_PLACE = "postgres.take-place" (OneOf(&["copy", "keep"]), Optional(&Word)) => |args| {
+        script(
+            concat!(
+                include_str!("promotion/next-start.sh"),
+                include_str!("promotion/take-place.sh")
+            ),
+            args,
+        )
+    };
+    RESTORE_PRIMARY = "postgres.restore-primary" ()
+        => |args| script(include_str!("promotion/restore-primary.sh"), args);
+    STOP = "postgres.stop" () [Text]
+        => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
+    STOP_ON_REQUEST = "postgres.stop-on-request" ()
+        => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
+    TEST_RESTORE_COMMAND = "postgres.test-restore-command" ()
+        => |args| script(include_str!("promotion/test-restore-command.sh"), args);
+    DISCONNECT_CLIENTS = "postgres.disconnect-clients" () => |args| {
+        script(
+            concat!(
+                include_str!("../disconnect.sh"),
+                include_str!("promotion/disconnect-clients.sh")
+            ),
+            args,
+        )
+    };
     PROMOTE = "postgres.promote" () => |_| promote_after("");
-    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), \
-        pg_last_wal_replay_lsn())");
-    PROMOTE_AFTER_SHUTDOWN = "postgres.promote-after-shutdown" () => |_| promote_at_wal_end("NULL::pg_lsn");
-    CANCEL_PROMOTION = "postgres.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
+    PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" ()
+        => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())");
+    PROMOTE_AFTER_SHUTDOWN = "postgres.promote-after-shutdown" ()
+        => |_| promote_at_wal_end("NULL::pg_lsn");
+    CANCEL_PROMOTION = "postgres.cancel-promotion" ()
+        => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_PRIMARY = "postgres.change-primary" (Host, Number, Optional(&Word))
         => |args| script(include_str!("promotion/change-primary.sh"), args);
-    WAIT_FOR_STANDBY = "postgres.wait-for-standby" () => |args| script(include_str!("promotion/wait-for-standby.sh"), args);
+    WAIT_FOR_STANDBY = "postgres.wait-for-standby" ()
+        => |args| script(include_str!("promotion/wait-for-standby.sh"), args);
     CLEAN_UP_STANDBY = "postgres.clean-up-standby" () [Word]
         => |args| script(include_str!("promotion/clean-up-standby.sh"), args);
-    VERIFY_WRITE = "postgres.verify-write" (Host, Number) => |args| script(include_str!("promotion/verify-write.sh"), args);
-    CHECK_REPMGRD = "postgres.check-repmgrd" () => |args| script(include_str!("promotion/check-repmgrd.sh"), args);
-    PREFER_NODE = "postgres.prefer-node" () [Word] => |args| script(include_str!("promotion/prefer-node.sh"), args);
-    CHECK_BACKEND = "postgres.check-backend" (Host, Number, Word) => |args| script(include_str!("promotion/check-backend.sh"), args);
-    CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
-    REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number]
-        => |args| helper_script(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/rejoin.sh")), args);
+    VERIFY_WRITE = "postgres.verify-write" (Host, Number)
+        => |args| script(include_str!("promotion/verify-write.sh"), args);
+    CHECK_REPMGRD = "postgres.check-repmgrd" ()
+        => |args| script(include_str!("promotion/check-repmgrd.sh"), args);
+    PREFER_NODE = "postgres.prefer-node" () [Word]
+        => |args| script(include_str!("promotion/prefer-node.sh"), args);
+    CHECK_BACKEND = "postgres.check-backend" (Host, Number, Word)
+        => |args| script(include_str!("promotion/check-backend.sh"), args);
+    CONNINFO = "postgres.conninfo" (Host, Number, Word)
+        => |args| script(include_str!("promotion/conninfo.sh"), args);
+    REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number] => |args| {
+        helper_script(
+            concat!(
+                include_str!("promotion/wal.sh"),
+                include_str!("promotion/rejoin.sh")
+            ),
+            args,
+        )
+    };
     WAL_END = "postgres.wal-end" () => |args| script(include_str!("promotion/wal-end.sh"), args);
-    LIMIT_DATA_LOSS = "postgres.limit-data-loss" (Path, Number, Number)
-        => |args| change_argv(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/limit-data-loss.sh")), &[&[HELPER_INPUT], args].concat());
-    VERIFY_POOLS = "postgres.verify-pools" (Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
+    LIMIT_DATA_LOSS = "postgres.limit-data-loss" (Path, Number, Number) => |args| {
+        change_argv(
+            concat!(
+                include_str!("promotion/wal.sh"),
+                include_str!("promotion/limit-data-loss.sh")
+            ),
+            &[&[HELPER_INPUT], args].concat(),
+        )
+    };
+    VERIFY_POOLS = "postgres.verify-pools"
+        (Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/verify.sh"), args);
-    PAUSE_POOLS = "postgres.pause-pools" (Number, Number, Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
+    PAUSE_POOLS = "postgres.pause-pools"
+        (Number, Number, Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/pause.sh"), args);
-    RESUME_POOLS = "postgres.resume-pools" (Number, OneOf(&["new-address", "same-address"]), Optional(&Word), Host, Number, Word) [Word, Host, Number, Word]
+    RESUME_POOLS = "postgres.resume-pools"
+        (Number, OneOf(&["new-address", "same-address"]), Optional(&Word), Host, Number, Word)
+        [Word, Host, Number, Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/resume.sh"), args);
-    DISCONNECT_POOLS = "postgres.disconnect-pools" (Optional(&Word)) [Word] => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
-    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
+    DISCONNECT_POOLS = "postgres.disconnect-pools" (Optional(&Word)) [Word]
+        => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
+    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word))
+        => |args| helper_script(include_str!("clone.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[

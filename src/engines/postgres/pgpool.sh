@@ -1,2 +1,5 @@
-# Asks through the proxy $1 whether the server that gets the writes is a standby. A pooler refuses options.
-PGOPTIONS='' psql -XAtqw -h "$1" -U "${user:-postgres}" -d postgres -c '/*NO LOAD BALANCE*/ SELECT pg_catalog.pg_is_in_recovery()'
+# Asks through the proxy $proxy_host whether the server that gets the writes is a standby. A pooler
+# refuses options.
+proxy_host=$1
+
+PGOPTIONS='' psql -XAtqw -h "$proxy_host" -U "${user:-postgres}" -d postgres -c '/*NO LOAD BALANCE*/ SELECT pg_catalog.pg_is_in_recovery()'

@@ -1,6 +1,7 @@
-# Runs the statement $1.
-query() { psql -XAtqw "$@" -U "${user:-postgres}" -d postgres -c "$statement"; }
+# Runs a statement.
 statement=$1
+
+query() { psql -XAtqw "$@" -U "${user:-postgres}" -d postgres -c "$statement"; }
 query
 code=$?
 # Exit code 2: no connection. Some servers accept root over TCP only.

@@ -1,3 +1,5 @@
-# Runs the statements $1, and returns their output.
-rows=$(printf '%s\n' "$1" | sql)
+# Runs statements, and returns their output.
+statements=$1
+
+rows=$(printf '%s\n' "$statements" | sql)
 ok "$rows"

@@ -4,7 +4,7 @@ PGOPTIONS='-c statement_timeout=0 -c log_statement=none -c log_min_duration_stat
 # An ordinary role may have defined operators in schema public, which would run as the superuser.
 export PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c pg_stat_statements.track=none -c auto_explain.log_min_duration=-1"
 host=
-connect() { psql -XAtqw -v ON_ERROR_STOP=1 $host -U "${user:-postgres}" -d postgres "$@"; }
+connect() { psql -XAtqw -v ON_ERROR_STOP=1 ${host:+-h "$host"} -U "${user:-postgres}" -d postgres "$@"; }
 # Runs statements. If the connection is lost (exit code 2), it is unknown what they changed; other errors are those of the server.
 sql() {
   code=0
@@ -17,7 +17,7 @@ secret_sql() {
 }
 read_state() { connect -c "SELECT pg_is_in_recovery() || ' ' || current_setting('data_directory')"; }
 if ! state=$(read_state 2>/dev/null); then
-  host='-h 127.0.0.1'
+  host=127.0.0.1
   # The result is on the last line, after warnings.
   state=$(read_state 2>&1) || exit_on_error $? "$state"
   state=$(printf '%s\n' "$state" | tail -n 1)
@@ -28,24 +28,26 @@ is_standby=${state%% *}
 dir=${state#* }
 # The server's user must be able to remove and copy every file in the data directory.
 chown_to_server() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
-# Saves the value that ALTER SYSTEM had set for $1, if any, unless it is saved already.
+# Saves the value that ALTER SYSTEM had set for $setting, if any, unless it is saved already.
 save_setting() {
-  if [ -e "$dir/kubectl-stateful.$1" ]; then return; fi
+  setting=$1
+  if [ -e "$dir/kubectl-stateful.$setting" ]; then return; fi
   # Most are not in the file, and then need no session.
-  case $(tr '[:upper:]' '[:lower:]' <"$dir/postgresql.auto.conf" || echo "$1") in *"$1"*)
-    sql -c "SELECT '=' || setting FROM pg_file_settings WHERE name = '$1' AND sourcefile LIKE '%/postgresql.auto.conf'
+  case $(tr '[:upper:]' '[:lower:]' <"$dir/postgresql.auto.conf" || echo "$setting") in *"$setting"*)
+    sql -c "SELECT '=' || setting FROM pg_file_settings WHERE name = '$setting' AND sourcefile LIKE '%/postgresql.auto.conf'
       ORDER BY seqno DESC LIMIT 1" ;;
-  esac >"$dir/kubectl-stateful.$1.new"
-  chown_to_server "$dir/kubectl-stateful.$1.new"
-  mv "$dir/kubectl-stateful.$1.new" "$dir/kubectl-stateful.$1"
+  esac >"$dir/kubectl-stateful.$setting.new"
+  chown_to_server "$dir/kubectl-stateful.$setting.new"
+  mv "$dir/kubectl-stateful.$setting.new" "$dir/kubectl-stateful.$setting"
 }
 # Changes settings in one session; names and values alternate.
 set_settings() (
   statements=
   while [ "$#" -gt 1 ]; do
-    export "VALUE_$1=$2"
-    statements="$statements\\set value \`printf %s \"\$VALUE_$1\"\`
-ALTER SYSTEM SET $1 = :'value';
+    name=$1 value=$2
+    export "VALUE_$name=$value"
+    statements="$statements\\set value \`printf %s \"\$VALUE_$name\"\`
+ALTER SYSTEM SET $name = :'value';
 "
     shift 2
   done
@@ -70,12 +72,13 @@ SELECT merged.conninfo FROM combined, merged
 WHERE combined.conninfo !~ '://' AND regexp_replace(combined.conninfo, pattern, '', 'g') !~ '\S' AND octet_length(merged.conninfo) < 1024;
 END
 }
-# Restores the saved value of $1.
+# Restores the saved value of $setting.
 restore_setting() {
-  if [ ! -e "$dir/kubectl-stateful.$1" ]; then return; fi
-  saved=$(cat "$dir/kubectl-stateful.$1")
-  if [ -n "$saved" ]; then set_settings "$1" "${saved#=}"; else sql -c "ALTER SYSTEM RESET $1"; fi
-  rm -f "$dir/kubectl-stateful.$1"
+  setting=$1
+  if [ ! -e "$dir/kubectl-stateful.$setting" ]; then return; fi
+  saved=$(cat "$dir/kubectl-stateful.$setting")
+  if [ -n "$saved" ]; then set_settings "$setting" "${saved#=}"; else sql -c "ALTER SYSTEM RESET $setting"; fi
+  rm -f "$dir/kubectl-stateful.$setting"
 }
 discard_saved_setting() { rm -f "$dir/kubectl-stateful.$1"; }
 reload() { sql -c 'SELECT pg_reload_conf()'; }

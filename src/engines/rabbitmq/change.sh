@@ -12,7 +12,8 @@ streams() {
   change=$1
   shift
   while [ $# -gt 1 ]; do
-    attempt rabbitmq-streams -q "$change" --vhost "$1" "$2" "$node"
+    vhost=$1 stream=$2
+    attempt rabbitmq-streams -q "$change" --vhost "$vhost" "$stream" "$node"
     shift 2
   done
 }
@@ -37,8 +38,9 @@ shrink)
   streams delete_replica "$@"
   ;;
 grow)
-  expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$1" --queue-pattern "$2" --errors-only
+  vhost_pattern=$1 queue_pattern=$2
   shift 2
+  expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$vhost_pattern" --queue-pattern "$queue_pattern" --errors-only
   if [ $# -gt 0 ]; then delete_stale_coordinator; fi
   streams add_replica "$@"
   ;;

@@ -1,4 +1,7 @@
-if [ "$1" = rabbitmq-queues ]; then
+# Prints the queues, or else the status of the cluster. Changes nothing.
+probe_id=$1
+
+if [ "$probe_id" = rabbitmq-queues ]; then
   # Like `list_queues`, but for all virtual hosts at once, and with the node of classic queues. The delayed message plugin keeps
   # its messages in a table on one node, so they are listed like a classic queue.
   print_section queues rabbitmqctl -q eval --formatter json '

@@ -31,9 +31,11 @@ const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"
 
 operations! {
     /// The node, and its streams as pairs of virtual host and name.
-    SHRINK = "rabbitmq.shrink" (NodeName) [Text, Text] => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
+    SHRINK = "rabbitmq.shrink" (NodeName) [Text, Text]
+        => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
     /// The node, patterns for the virtual hosts and names of quorum queues, and streams.
-    GROW = "rabbitmq.grow" (NodeName, Text, Text) [Text, Text] => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
+    GROW = "rabbitmq.grow" (NodeName, Text, Text) [Text, Text]
+        => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
     NODE = "rabbitmq.node" (NodeName, OneOf(&["drain", "revive", "leave", "join", "forget"]))
         => |args| change_argv(SCRIPT, &[args[1], args[0]]);
 }

@@ -20,15 +20,17 @@ find_config() {
   file=${file%%[![:print:]]*}
   [ -n "$file" ]
 }
-# Keeps the lines of $file that the function $1 accepts, and appends the line $2, if any. The copy keeps owner and mode.
+# Keeps the lines of $file that the function $keeps_line accepts, and appends the line $new_line, if
+# any. The copy keeps owner and mode.
 edit_config() {
+  keeps_line=$1 new_line=${2-}
   is_appended=
   {
     cp -p "$file" "$file.new" && {
       while read -r line || [ -n "$line" ]; do
-        if "$1" "$line"; then printf '%s\n' "$line" || failed; fi
+        if "$keeps_line" "$line"; then printf '%s\n' "$line" || failed; fi
       done
-      if [ -n "${2-}" ]; then printf '%s\n' "$2"; fi
+      if [ -n "$new_line" ]; then printf '%s\n' "$new_line"; fi
     } <"$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"
   } || failed "cannot write $file"
 }

@@ -1,5 +1,9 @@
-# Defines `cli`, which sends commands to the server of this container, or to its sentinel if $1 is sentinel.
-# Secrets are expanded inside the container and passed to the client in its environment only.
+# Defines `cli`, which sends commands to the server of this container, or to its sentinel if
+# $server_kind is sentinel. Secrets are expanded inside the container and passed to the client in
+# its environment only.
+server_kind=$1
+shift
+
 client=
 for program in redis-cli valkey-cli /opt/bitnami/redis/bin/redis-cli /opt/bitnami/valkey/bin/valkey-cli; do
   if command -v "$program" >/dev/null 2>&1; then client=$program; break; fi
@@ -12,7 +16,7 @@ first_number() {
   done
 }
 encrypted=$(env_or_file REDIS_TLS_ENABLED VALKEY_TLS_ENABLED)
-case $1 in
+case $server_kind in
   sentinel)
     port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
       "${VALKEY_SENTINEL_PORT-}" 26379)
@@ -27,11 +31,11 @@ case $1 in
 esac
 if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
 # The redis-ha chart. Its sentinels have no password unless SENTINELAUTH is set.
-if [ -z "$password" ] && [ "$1" != sentinel ]; then password=$(env_or_file AUTH); fi
+if [ -z "$password" ] && [ "$server_kind" != sentinel ]; then password=$(env_or_file AUTH); fi
 unset REDISCLI_AUTH VALKEYCLI_AUTH
 if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
 # Do not leave clients behind if the server hangs.
-with_timeout= host=
+with_timeout='' host=''
 if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
 if [ "$encrypted" = yes ]; then
   authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
@@ -53,7 +57,7 @@ configured() {
   case $found in \"*\" | \'*\') found=${found#?} && found=${found%?} ;; esac
   printf '%s\n' "$found"
 }
-if [ -z "$password" ] && [ "$1" != sentinel ]; then
+if [ -z "$password" ] && [ "$server_kind" != sentinel ]; then
   password=$(configured requirepass)
   # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user.
   case $password$(configured masteruser) in '' | default) password=${password:-$(configured masterauth)} ;; esac

@@ -1,5 +1,4 @@
-# Runs the client, or another program with the password in its environment. $1 was for client.sh.
-shift
+# Runs the client, or another program with the password in its environment.
 case ${1--} in
   -*) ;;
   redis-cli | valkey-cli) shift ;;

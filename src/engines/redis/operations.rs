@@ -6,44 +6,91 @@ use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 operations! {
-    REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word)) => |args| server(include_str!("rejoin.sh"), args);
+    REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
+        => |args| server(include_str!("rejoin.sh"), args);
     REMOVE_NODE = "redis.remove-node" (Word) => |args| server(include_str!("remove-node.sh"), args);
-    RESET_SENTINEL = "redis.reset-sentinel" (Text) => |args| sentinel(include_str!("reset-sentinel.sh"), args);
-    TEST_CONNECTION = "redis.test-connection" (Host, Number) => |args| server(include_str!("promotion/test-connection.sh"), args);
-    MARK_CONFIG = "redis.mark-config" () => |args| server(include_str!("promotion/mark-config.sh"), args);
-    CLEAN_CONFIG = "redis.clean-config" () => |args| server(include_str!("promotion/clean-config.sh"), args);
-    REWRITE_CONFIG = "redis.rewrite-config" () => |args| server(include_str!("promotion/rewrite-config.sh"), args);
-    SWITCHOVER = "redis.switchover" (Host, Number, Number, Host) => |args| server(include_str!("promotion/switchover.sh"), args);
-    CANCEL_SWITCHOVER = "redis.cancel-switchover" () => |args| server(include_str!("promotion/cancel-switchover.sh"), args);
-    CHANGE_MASTER = "redis.change-master" (Host, Number) => |args| server(include_str!("promotion/change-master.sh"), args);
-    DISCONNECT_CLIENTS = "redis.disconnect-clients" ()
-        => |args| server(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
+    RESET_SENTINEL = "redis.reset-sentinel" (Text)
+        => |args| sentinel(include_str!("reset-sentinel.sh"), args);
+    TEST_CONNECTION = "redis.test-connection" (Host, Number)
+        => |args| server(include_str!("promotion/test-connection.sh"), args);
+    MARK_CONFIG = "redis.mark-config" ()
+        => |args| server(include_str!("promotion/mark-config.sh"), args);
+    CLEAN_CONFIG = "redis.clean-config" ()
+        => |args| server(include_str!("promotion/clean-config.sh"), args);
+    REWRITE_CONFIG = "redis.rewrite-config" ()
+        => |args| server(include_str!("promotion/rewrite-config.sh"), args);
+    SWITCHOVER = "redis.switchover" (Host, Number, Number, Host)
+        => |args| server(include_str!("promotion/switchover.sh"), args);
+    CANCEL_SWITCHOVER = "redis.cancel-switchover" ()
+        => |args| server(include_str!("promotion/cancel-switchover.sh"), args);
+    CHANGE_MASTER = "redis.change-master" (Host, Number)
+        => |args| server(include_str!("promotion/change-master.sh"), args);
+    DISCONNECT_CLIENTS = "redis.disconnect-clients" () => |args| {
+        server(
+            concat!(
+                include_str!("../disconnect.sh"),
+                include_str!("promotion/disconnect-clients.sh")
+            ),
+            args,
+        )
+    };
     PROMOTE = "redis.promote" () => |args| server(include_str!("promotion/promote.sh"), args);
-    CHECK_STILL_REPLICA = "redis.check-still-replica" (Optional(&Word)) => |args| server(include_str!("promotion/check-still-replica.sh"), args);
-    DEMOTE = "redis.demote" (Host, Number, Host, Number) => |args| server(include_str!("promotion/demote.sh"), args);
+    CHECK_STILL_REPLICA = "redis.check-still-replica" (Optional(&Word))
+        => |args| server(include_str!("promotion/check-still-replica.sh"), args);
+    DEMOTE = "redis.demote" (Host, Number, Host, Number)
+        => |args| server(include_str!("promotion/demote.sh"), args);
     ROLE = "redis.role" () => |args| server(include_str!("promotion/role.sh"), args);
-    CONFIGURE_REPLICA = "redis.configure-replica" (Path, Host, Number)
-        => |args| change_argv(include_str!("promotion/configure-replica.sh"), &[&[HELPER_INPUT], args].concat());
+    CONFIGURE_REPLICA = "redis.configure-replica" (Path, Host, Number) => |args| {
+        change_argv(
+            include_str!("promotion/configure-replica.sh"),
+            &[&[HELPER_INPUT], args].concat(),
+        )
+    };
     SHOW_CONFIG = "redis.show-config" () => |args| server(include_str!("show-config.sh"), args);
     SEED_CONFIG = "redis.seed-config" (Path, Host, Number, Word)
         => |args| change_argv(include_str!("seed-config.sh"), &[&[HELPER_INPUT], args].concat());
-    CLUSTER_FAILOVER = "redis.cluster-failover" () => |args| server(include_str!("promotion/cluster-failover.sh"), args);
+    CLUSTER_FAILOVER = "redis.cluster-failover" ()
+        => |args| server(include_str!("promotion/cluster-failover.sh"), args);
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
-    PREPARE_FILES = "redis.prepare-files" (OneOf(&["yes", "no"])) => |args| server(include_str!("promotion/prepare-files.sh"), args);
-    SAVE_SNAPSHOT = "redis.save-snapshot" () => |args| server(include_str!("promotion/save-snapshot.sh"), args);
-    SET_MASTER = "redis.set-master" (Host, Number) => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
-    UNSET_MASTER = "redis.unset-master" () => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
-    STAY_MASTER = "redis.stay-master" ()
-        => |args| server(concat!(include_str!("promotion/set-master.sh"), include_str!("promotion/stay-master.sh"), "ok"), args);
-    SET_PRIORITY = "redis.set-priority" (Number) => |args| server(include_str!("promotion/set-priority.sh"), args);
-    FENCE = "redis.fence" (Number) [Number] => |args| server(include_str!("promotion/fence.sh"), args);
+    PREPARE_FILES = "redis.prepare-files" (OneOf(&["yes", "no"]))
+        => |args| server(include_str!("promotion/prepare-files.sh"), args);
+    SAVE_SNAPSHOT = "redis.save-snapshot" ()
+        => |args| server(include_str!("promotion/save-snapshot.sh"), args);
+    SET_MASTER = "redis.set-master" (Host, Number)
+        => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
+    UNSET_MASTER = "redis.unset-master" ()
+        => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
+    STAY_MASTER = "redis.stay-master" () => |args| {
+        server(
+            concat!(
+                include_str!("promotion/set-master.sh"),
+                include_str!("promotion/stay-master.sh"),
+                "ok"
+            ),
+            args,
+        )
+    };
+    SET_PRIORITY = "redis.set-priority" (Number)
+        => |args| server(include_str!("promotion/set-priority.sh"), args);
+    FENCE = "redis.fence" (Number) [Number]
+        => |args| server(include_str!("promotion/fence.sh"), args);
     UNFENCE = "redis.unfence" (Number) => |args| server(include_str!("promotion/unfence.sh"), args);
-    DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number) => |args| server(include_str!("promotion/unfence.sh"), args);
-    RESET_OUTSIDE_SENTINELS = "redis.reset-outside-sentinels" (Text) => |args| outside(include_str!("reset-outside-sentinels.sh"), args);
-    OUTSIDE_SENTINEL_FAILOVER = "redis.outside-sentinel-failover" (Text)
-        => |args| outside(concat!("use_sentinel \"${sentinels%%[[:space:]]*}\"\n", include_str!("promotion/sentinel-failover.sh")), args);
-    SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
+    DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number)
+        => |args| server(include_str!("promotion/unfence.sh"), args);
+    RESET_OUTSIDE_SENTINELS = "redis.reset-outside-sentinels" (Text)
+        => |args| outside(include_str!("reset-outside-sentinels.sh"), args);
+    OUTSIDE_SENTINEL_FAILOVER = "redis.outside-sentinel-failover" (Text) => |args| {
+        outside(
+            concat!(
+                "use_sentinel \"${sentinels%%[[:space:]]*}\"\n",
+                include_str!("promotion/sentinel-failover.sh")
+            ),
+            args,
+        )
+    };
+    SENTINEL_FAILOVER = "redis.sentinel-failover" (Text)
+        => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] =

@@ -1,4 +1,7 @@
-# Prints the status of the server over one connection, each answer after `== NAME`, and `== end` last. Changes nothing.
+# Prints the status of the server over one connection, each answer after `== NAME`, and `== end`
+# last. Changes nothing.
+scope=${1-}
+
 answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 'INFO replication' \
   'ECHO "== persistence"' 'INFO persistence' 'ECHO "== save"' 'CONFIG GET save' 'ECHO "== appendonly"' \
   'CONFIG GET appendonly' 'ECHO "== min-replicas"' 'CONFIG GET min-replicas-to-write' 'ECHO "== keys"' DBSIZE \
@@ -41,7 +44,7 @@ case $answer in *role:slave*)
     printf '== replicaof\n%s\n' "$lines"
   fi ;;
 esac
-if [ "${2-}" = with-sentinels ]; then
+if [ "$scope" = with-sentinels ]; then
   for address in $(outside_sentinels "$clients"); do
     (use_sentinel "$address" && print_sentinel "@$address") || printf '== masters@%s\nit does not respond\n' "$address"
   done

@@ -1,7 +1,9 @@
-# Removes the node of this container from its cluster: all other nodes forget it, and then it forgets them.
-# $2 is its node ID. Safe to repeat.
+# Removes the node of this container from its cluster: all other nodes forget it, and then it
+# forgets them. $expected_id is its node ID. Safe to repeat.
+expected_id=$1
+
 node_id=$(cli CLUSTER MYID)
-if [ "$node_id" != "$2" ]; then failed "the node in this container is $node_id, not $2"; fi
+if [ "$node_id" != "$expected_id" ]; then failed "the node in this container is $node_id, not $expected_id"; fi
 nodes=$(cli CLUSTER NODES)
 # A failover may have promoted it since the last check. Slots follow the eighth field.
 printf '%s\n' "$nodes" | while read -r _ _ flags _ _ _ _ _ slots; do

@@ -1,11 +1,13 @@
-# Prints the state of every master that the sentinel of `cli` monitors, each answer after `== NAME`, with $1 after its first word.
+# Prints the state of every master that the sentinel of `cli` monitors, each answer after `== NAME`,
+# with $suffix after its first word.
 print_sentinel() {
+  suffix=$1
   masters=$(cli SENTINEL MASTERS) || exit
   (print_reply "$masters" >/dev/null) || exit
-  printf '== masters%s\n%s\n' "$1" "$masters"
+  printf '== masters%s\n%s\n' "$suffix" "$masters"
   for name in $(printf '%s\n' "$masters" | values_after name); do
     for subcommand in replicas sentinels ckquorum; do
-      printf '== %s%s %s\n' "$subcommand" "$1" "$name"
+      printf '== %s%s %s\n' "$subcommand" "$suffix" "$name"
       cli SENTINEL "$subcommand" "$name"
     done
   done

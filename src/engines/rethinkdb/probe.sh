@@ -36,7 +36,7 @@ printf "%s\n" "$output" >&2
 exit 1' kubectl-stateful "$@"
 }
 if [ $# -gt 0 ]; then
-  attempt query "$1"
+  attempt query "$@"
   ok
 fi
 query

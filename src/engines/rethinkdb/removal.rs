@@ -27,7 +27,8 @@ const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 operations! {
     /// For each shard: the ID of its table, its primary replica, and lists of its replicas and
     /// non-voting replicas.
-    SET_REPLICAS = "rethinkdb.set-replicas" () [Word, Optional(&Word), Optional(&Word), Optional(&Word)]
+    SET_REPLICAS = "rethinkdb.set-replicas"
+        () [Word, Optional(&Word), Optional(&Word), Optional(&Word)]
         => |args| change_argv(SCRIPT, &[&update_query(args.as_chunks().0)]);
 }
 

@@ -8,6 +8,7 @@ mod operations;
 pub(crate) mod programs;
 mod scenes;
 mod secrets;
+mod shellcheck;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -18,7 +18,7 @@ fn valid(parameter: Parameter) -> &'static str {
 }
 
 /// Each operation with valid arguments, and their types.
-fn examples() -> impl Iterator<Item = (Operation, Vec<Parameter>)> {
+pub(super) fn examples() -> impl Iterator<Item = (Operation, Vec<Parameter>)> {
     operations()
         .flat_map(|all| all.definitions)
         .map(|definition| {

@@ -22,14 +22,30 @@ const TIMEOUT: Timeout = Timeout::seconds(120);
 const MIN_VOTERS: usize = 2;
 
 operations! {
-    REMOVE_SERVER = "zookeeper.remove-server" (Number) => |args| change_argv(SCRIPT, &["reconfig", "-remove", args[0]]);
+    REMOVE_SERVER = "zookeeper.remove-server" (Number)
+        => |args| change_argv(SCRIPT, &["reconfig", "-remove", args[0]]);
     /// The ID, the host, the ports for other servers (`2888:3888:participant`), and the address for
     /// clients.
     ADD_SERVER = "zookeeper.add-server" (Number, Host, Word, Optional(&Word)) => |args| {
-        let host = if args[1].contains(':') { format!("[{}]", args[1]) } else { args[1].to_owned() };
+        let host = if args[1].contains(':') {
+            format!("[{}]", args[1])
+        } else {
+            args[1].to_owned()
+        };
         let server = format!("server.{}={host}:{};{}", args[0], args[2], args[3]);
         // After a comma, ZooKeeper would read another server.
-        change_argv(SCRIPT, &["reconfig", "-add", server.split(',').next().unwrap_or_default().trim_end_matches(';')])
+        change_argv(
+            SCRIPT,
+            &[
+                "reconfig",
+                "-add",
+                server
+                    .split(',')
+                    .next()
+                    .unwrap_or_default()
+                    .trim_end_matches(';'),
+            ],
+        )
     };
 }
 

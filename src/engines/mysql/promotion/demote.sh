@@ -1,8 +1,9 @@
-# Makes the old primary replicate from the new one. $1 host, $2 port, then variables and their values. Reads the credentials
-# and connection options from standard input.
-receive
-host=$1 source_port=$2
+# Makes the old primary replicate from the new one. Reads the credentials and connection options
+# from standard input. The remaining arguments are variables and their values.
+source_host=$1 source_port=$2
 shift 2
+
+receive
 if [ -z "$received" ]; then failed "no replication credentials received"; fi
 require_received 'A-Za-z0-9_=. '
 # The server quotes the texts.
@@ -43,7 +44,7 @@ fi
 if [ "$family" = mariadb ]; then continue_after_last_gtid; fi
 set_variables "$@"
 # QUOTE escapes with backslashes, which a mode can disable.
-sql "SET SESSION sql_mode = ''; $change_source ${option_prefix}_HOST = '$host', $port = $source_port$options, $start;"
+sql "SET SESSION sql_mode = ''; $change_source ${option_prefix}_HOST = '$source_host', $port = $source_port$options, $start;"
 # The applier must not inherit the read-only default of `fence.sh`.
 is_fenced=$(has_read_only_default)
 if [ -n "$is_fenced" ]; then

@@ -2,4 +2,5 @@
 status=$(sql "$binlog_status;")
 # shellcheck disable=SC2086 # its columns
 set -- $status
-ok "$1 $2"
+file=$1 offset=$2
+ok "$file $offset"

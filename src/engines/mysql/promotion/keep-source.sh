@@ -1,7 +1,10 @@
-# Restarts replication on a candidate whose data was not handed over. $1 is "persist" if it has had super_read_only.
+# Restarts replication on a candidate whose data was not handed over. $persistence is "persist" if
+# it has had super_read_only.
+persistence=$1
+
 kill_earlier_scripts
 source=$(replica_status '' _Host)
 if [ -z "$source" ]; then failed "its data is that of a primary already"; fi
-if [ "$1" = persist ]; then sql "$set_read_only;"; fi
+if [ "$persistence" = persist ]; then sql "$set_read_only;"; fi
 sql "$start_replica;"
 ok

@@ -1,8 +1,10 @@
-# Runs in the container of a MariaDB server that does not respond, and changes nothing. Prints the GTIDs from before its last
-# two binary log files, and the transactions in these files that come after $2. $1 base name of the binary log files,
-# $3 the data directory if no server runs.
+# Runs in the container of a MariaDB server that does not respond, and changes nothing. Prints the
+# GTIDs from before its last two binary log files, and the transactions in these files that come
+# after $candidate_gtids. $binlog_name is the base name of the files, and $dir the data directory if
+# no server runs.
+binlog_name=$1 candidate_gtids=$2 dir=${3:-/var/lib/mysql}
+
 set -eu
-dir=${3:-/var/lib/mysql}
 for process in /proc/[0-9]*; do
   cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
   case "${cmdline%%
@@ -18,7 +20,7 @@ reader=$(command -v mariadb-binlog || command -v mysqlbinlog) || {
   echo "no mariadb-binlog or mysqlbinlog found to read the binary log" >&2
   exit 127
 }
-files=$(tail -n 2 "$1.index")
+files=$(tail -n 2 "$binlog_name.index")
 # File names have no blanks: the server builds them from one word and a number.
 # shellcheck disable=SC2086
 log=$({ "$reader" --no-defaults --base64-output=decode-rows $files || echo '# unreadable'; } |
@@ -34,7 +36,7 @@ before=$(printf '%s\n' "$log" | {
   list=${list#*'Gtid list ['}
   printf %s "${list%%]*}" | tr -d '# '
 })
-known=",$2"
+known=",$candidate_gtids"
 lost=$(printf '%s\n' "$log" | while IFS= read -r line; do
   case $line in '#'*end_log_pos*[[:blank:]]'GTID '[0-9]*-*-*) gtid=${line##*GTID } && gtid=${gtid%%[!0-9-]*} ;; *) continue ;; esac
   # The last transaction of its domain that the candidate has.

@@ -1,8 +1,10 @@
-# Runs in the container of a server that does not respond, and changes nothing. Prints the GTIDs from before its last two
-# binary log files, and the transactions in these files that are not in the set $2. $1 base name of the binary log files,
-# $3 the data directory if no server runs.
+# Runs in the container of a server that does not respond, and changes nothing. Prints the GTIDs
+# from before its last two binary log files, and the transactions in these files that are not in the
+# set $candidate_gtids. $binlog_name is the base name of the files, and $dir the data directory if
+# no server runs.
+binlog_name=$1 candidate_gtids=$2 dir=${3:-/var/lib/mysql}
+
 set -eu
-dir=${3:-/var/lib/mysql}
 for process in /proc/[0-9]*; do
   cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
   case "${cmdline%%
@@ -14,7 +16,7 @@ for process in /proc/[0-9]*; do
   esac
 done
 cd "$dir"
-files=$(tail -n 2 "$1.index")
+files=$(tail -n 2 "$binlog_name.index")
 first=$(printf '%s\n' "$files" | head -n 1)
 before=$(mysqlbinlog --no-defaults "$first" | {
   is_list=
@@ -28,7 +30,7 @@ before=$(mysqlbinlog --no-defaults "$first" | {
 })
 # File names have no blanks: the server builds them from one word and a number.
 # shellcheck disable=SC2086
-log=$(mysqlbinlog --no-defaults --base64-output=decode-rows --exclude-gtids="$2" $files)
+log=$(mysqlbinlog --no-defaults --base64-output=decode-rows --exclude-gtids="$candidate_gtids" $files)
 lost=$(printf '%s\n' "$log" | shorten GTID_NEXT | values_of 'SET @@SESSION.GTID_NEXT=' | while IFS=\' read -r _ gtid _; do
   case $gtid in [0-9a-f]*) printf '%s,' "$gtid" ;; esac
 done)

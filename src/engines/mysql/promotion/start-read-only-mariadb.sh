@@ -1,7 +1,10 @@
 # Configures a failed MariaDB primary to start read-only through an option file in the server's home
-# directory, which is its data directory. $1 file with the output of `describe.sh` from the new primary. Runs in a helper pod.
-wait_for_input "$1"
-read -r _ _ dir <"$1" || [ -n "$dir" ]
+# directory, which is its data directory. $input_file has the output of `describe.sh` from the new
+# primary. Runs in a helper pod.
+input_file=$1
+
+wait_for_input "$input_file"
+read -r _ _ dir <"$input_file" || [ -n "$dir" ]
 dir=${dir%/}
 file=$dir/.my.cnf
 if [ ! -d "$dir/mysql" ]; then failed "no MariaDB data found in $dir"; fi

@@ -1,7 +1,9 @@
-# Configures a failed primary to start read-only through the persisted variables in its data directory.
-# $1 file with the output of `describe.sh` from the new primary. Runs in a helper pod.
-wait_for_input "$1"
-read -r version loads_persisted dir <"$1" || [ -n "$dir" ]
+# Configures a failed primary to start read-only through the persisted variables in its data
+# directory. $input_file has the output of `describe.sh` from the new primary. Runs in a helper pod.
+input_file=$1
+
+wait_for_input "$input_file"
+read -r version loads_persisted dir <"$input_file" || [ -n "$dir" ]
 dir=${dir%/}
 if [ "$loads_persisted" != 1 ]; then failed "persisted_globals_load is off: the server would start writable"; fi
 file=$dir/mysqld-auto.cnf

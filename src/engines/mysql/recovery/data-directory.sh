@@ -1,7 +1,7 @@
 # Sets $dir to the data directory below one of the mount paths in the arguments; it stays empty without one. $as_owner are the options with
 # which a server runs as the owner of its files.
 find_data_directory() {
-  dir= as_owner=
+  dir='' as_owner=''
   for mount; do
     for found in "$mount"/ibdata1 "$mount"/*/ibdata1 "$mount"/*/*/ibdata1; do
       if [ -e "$found" ]; then dir=${found%/*} && break 2; fi

@@ -2,7 +2,7 @@
 find_data_directory "$@"
 if [ -z "$dir" ]; then report empty; fi
 # The names of both logs are options of the template. Without its binary log, the recovery would roll back committed transactions.
-binlog= relay_log=relay
+binlog='' relay_log=relay
 for index in "$dir"/*.index; do
   case $index in
     *-group_replication_applier.index) relay_log=${index%-group_replication_applier.index} ;;

@@ -1,4 +1,4 @@
-# Runs in a helper pod. The default name of the relay logs begins with that of the host, which changes from $1 to $2.
+# Runs in a helper pod. The default name of the relay logs begins with that of the host, which changes from $old to $new.
 old=$1 new=$2
 shift 2
 find_data_directory "$@"

@@ -1,7 +1,10 @@
-# Requests a failover to $1, which runs here, with the request body $2. The request is sent once. The leader in the DCS decides the
-# result: the request stays in the DCS until there is a leader, even after the connection has ended.
-if [ "$(read_leader)" = "$1" ]; then ok; fi
-response=$(post /failover "$2")
+# Requests a failover to $candidate, which runs here, with the request body $body. The request is
+# sent once. The leader in the DCS decides the result: the request stays in the DCS until there is a
+# leader, even after the connection has ended.
+candidate=$1 body=$2
+
+if [ "$(read_leader)" = "$candidate" ]; then ok; fi
+response=$(post /failover "$body")
 status=$(printf '%s\n' "$response" | tail -n 1)
 check_authorized "$status"
 case $status in
@@ -10,9 +13,9 @@ esac
 while now=$(date +%s) && [ "$now" -lt "$deadline" ]; do
   current_leader=$(read_leader)
   case $current_leader in
-    "$1") ok ;;
+    "$candidate") ok ;;
     '') ;;
-    *) failed "the leader is now $current_leader, not $1; Patroni returned status $status: $(response_text "$response")" ;;
+    *) failed "the leader is now $current_leader, not $candidate; Patroni returned status $status: $(response_text "$response")" ;;
   esac
   sleep 0.3
 done

@@ -10,15 +10,17 @@ is_running_primary() {
 }
 # After it has accepted a switchover, Patroni runs a checkpoint while it still reports the server as running.
 is_in_checkpoint() { [ -n "$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | lines_like 'postgres: * CHECKPOINT*')" ]; }
-# Waits for the leader, until $deadline, and sets $outcome: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
-# remained the leader, with its server running, for 5 s: an accepted request would have begun to stop that server; else `unknown`.
+# Waits for the leader, until $deadline, and sets $outcome: `new` for $to_member; `other` for
+# neither $from_member nor $to_member; `old` when $from_member has remained the leader, with its
+# server running, for 5 s: an accepted request would have begun to stop that server; else `unknown`.
 wait_for_leader() {
-  since= outcome=unknown
+  from_member=$1 to_member=$2
+  since='' outcome=unknown
   while now=$(date +%s) && [ "$now" -lt "$deadline" ]; do
     current_leader=$(read_leader)
     case $current_leader in
-      "$2") outcome=new && return ;;
-      "$1") if is_running_primary && ! is_in_checkpoint; then since=${since:-$now}; else since=; fi ;;
+      "$to_member") outcome=new && return ;;
+      "$from_member") if is_running_primary && ! is_in_checkpoint; then since=${since:-$now}; else since=; fi ;;
       '') since= ;;
       *) outcome=other && return ;;
     esac

@@ -1,12 +1,13 @@
-# Defines `post`, which sends the request body $2 to the path $1 once, and prints the response and, on the last line, its status:
+# Defines `post`, which sends a request once, and prints the response and, on the last line, its status:
 # 000 for no response. The credentials reach the client by stdin or by its environment.
 name=$(env_or_file PATRONI_RESTAPI_USERNAME)
 password=$(env_or_file PATRONI_RESTAPI_PASSWORD)
 post() {
+  request_path=$1 request_body=$2
   if command -v curl >/dev/null 2>&1; then
     if [ -n "$name" ]; then printf 'user = "%s"\n' "$(escaped "$name:$password")"; fi |
       curl -sk --noproxy '*' --config - --connect-timeout 2 --max-time 45 -H 'Content-Type: application/json' \
-        --data "$2" -w '\n%{http_code}\n' "$base$1" || true
+        --data "$request_body" -w '\n%{http_code}\n' "$base$request_path" || true
   else
     NAME=$name PASSWORD=$password python3 -c '
 import base64, os, ssl, sys, urllib.error, urllib.request as web
@@ -23,7 +24,7 @@ except urllib.error.HTTPError as refused:
 except OSError:
     print("\n000")
     sys.exit()
-print(answer.read().decode(errors="replace"), answer.status, sep="\n")' "$base$1" "$2"
+print(answer.read().decode(errors="replace"), answer.status, sep="\n")' "$base$request_path" "$request_body"
   fi
 }
 # Prints the text of a response in one line.

@@ -1,15 +1,16 @@
-# Ends the script unless the standby $1 confirms new WAL now. A connection that hangs counts as streaming for a minute, and Patroni would
-# promote that standby without the last transactions.
+# Ends the script unless the standby $standby confirms new WAL now. A connection that hangs counts
+# as streaming for a minute, and Patroni would promote that standby without the last transactions.
 require_streaming() {
+  standby=$1
   host=
-  query() { psql -XAtqw $host -U "${user:-postgres}" -d postgres "$@"; }
-  query -c '' 2>/dev/null || host='-h 127.0.0.1'
+  query() { psql -XAtqw ${host:+-h "$host"} -U "${user:-postgres}" -d postgres "$@"; }
+  query -c '' 2>/dev/null || host=127.0.0.1
   # The commit of a transaction with an ID writes WAL, also if no client does.
   before=$(query -c 'SELECT pg_current_wal_lsn() FROM txid_current()') || again
   for pause in 0.2 0.3 0.5 1 2 0; do
-    confirmed=$(query -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$1' AND flush_lsn > '$before'") || again
+    confirmed=$(query -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$standby' AND flush_lsn > '$before'") || again
     if [ -n "$confirmed" ]; then return; fi
     sleep "$pause"
   done
-  failed "$1 has not confirmed the latest WAL within 4 s, so no switchover was requested"
+  failed "$standby has not confirmed the latest WAL within 4 s, so no switchover was requested"
 }

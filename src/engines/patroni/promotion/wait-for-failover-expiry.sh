@@ -1,7 +1,10 @@
-# Waits until a failover request to $1 has expired: Patroni checks for one every loop_wait (10 s by default), and cannot cancel it.
+# Waits until a failover request to $candidate has expired: Patroni checks for one every loop_wait
+# (10 s by default), and cannot cancel it.
+candidate=$1
+
 deadline=$(($(date +%s) + 30))
 while [ "$(date +%s)" -lt "$deadline" ]; do
-  if [ "$(read_leader)" = "$1" ]; then failed "$1 is the leader: the failover succeeded"; fi
+  if [ "$(read_leader)" = "$candidate" ]; then failed "$candidate is the leader: the failover succeeded"; fi
   sleep 0.5
 done
 ok

@@ -1,7 +1,8 @@
-# Pauses pools for at most $1 seconds. It waits $2 seconds for open transactions; the shutdown of the primary then ends them.
-seconds=$1 patience=$2
+# Pauses pools for at most $seconds. It waits $patience seconds for open transactions; the shutdown of the primary then ends them.
+seconds=$1 patience=$2 first_pool=$3
 shift 2
-marker_of "$1"
+
+marker_of "$first_pool"
 echo $$ >"$marker"
 # The timer starts first, and outlives this script and its client.
 (

@@ -21,16 +21,18 @@ server_users() {
     printf %s "${first_other:+$first_other }$first_admin"
   }
 }
-# Succeeds if the address of a pool leads to a primary from this pod. Otherwise $answer has the reason.
+# Succeeds if the address of a pool leads to a primary from this pod. Otherwise $answer has the
+# reason.
 reaches_primary() {
-  target=$(printf '%s\n' "$configuration" | values_of "[databases] ${1:-*}=")
+  pool_name=$1 pool_host=$2 pool_port=$3 pool_database=$4
+  target=$(printf '%s\n' "$configuration" | values_of "[databases] ${pool_name:-*}=")
   logins=$(option_of user "$target") password=$(option_of password "$target")
   if [ -z "$logins" ]; then logins=$(server_users); fi
   for user in ${logins:-$admin}; do
-    answer=$(PGPASSWORD=${password:-$(password_of "$user")} psql -XAtqw -h "$2" -p "$3" -U "$user" -d "$4" -c 'SELECT pg_catalog.pg_is_in_recovery()' 2>&1) || true
+    answer=$(PGPASSWORD=${password:-$(password_of "$user")} psql -XAtqw -h "$pool_host" -p "$pool_port" -U "$user" -d "$pool_database" -c 'SELECT pg_catalog.pg_is_in_recovery()' 2>&1) || true
     case $answer in
       f) return ;;
-      t) answer="$2 leads to a standby" ;;
+      t) answer="$pool_host leads to a standby" ;;
       *'the database system is'*) ;;
       *FATAL:* | *'no password supplied'*) continue ;;
     esac

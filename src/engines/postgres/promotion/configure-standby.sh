@@ -1,10 +1,12 @@
 # Configures the primary to restart as a standby. Reads the candidate's primary_conninfo from stdin.
-# $1 host, $2 port, $3 application_name, $4 slot name on the new primary or empty,
-# $5 "fast" if the new primary will not wait for the restart.
+# $slot is its slot on the new primary, or empty. $switchover_path is "fast" if the new primary will
+# not wait for the restart.
+primary_host=$1 primary_port=$2 standby_name=$3 slot=$4 switchover_path=$5
+
 receive
 if [ -z "$received" ]; then failed "the candidate has no primary_conninfo"; fi
 from_hex "$received"
-conninfo=$(rewrite_conninfo "$decoded" "host='$1' hostaddr='' port='$2' application_name='$3'")
+conninfo=$(rewrite_conninfo "$decoded" "host='$primary_host' hostaddr='' port='$primary_port' application_name='$standby_name'")
 if [ -z "$conninfo" ]; then failed "the candidate's primary_conninfo cannot be changed: it is a URI, or too long"; fi
 require_no_recovery_target
 # Test the connection as the WAL receiver will make it: without this script's password and options.
@@ -16,9 +18,9 @@ CONNINFO="$conninfo replication=true" connect <<'END' || failed
 IDENTIFY_SYSTEM;
 END
 for name in primary_conninfo primary_slot_name default_transaction_read_only; do save_setting "$name"; done
-set_settings primary_conninfo "$conninfo" primary_slot_name "$4"
+set_settings primary_conninfo "$conninfo" primary_slot_name "$slot"
 # If the container's startup removes standby.signal after the switchover, this keeps clients from writing to a second primary,
 # unless they override it. It takes effect with the restart.
-if [ "$5" = fast ]; then set_settings default_transaction_read_only on; fi
+if [ "$switchover_path" = fast ]; then set_settings default_transaction_read_only on; fi
 signal_standby
 ok

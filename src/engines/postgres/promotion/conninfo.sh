@@ -1,5 +1,8 @@
-# Returns the primary_conninfo for a standby of this new primary, based on this server's previous primary_conninfo.
-# $1 host, $2 port, $3 application_name. The checkpoint is for pg_rewind, which reads the source server's latest checkpoint.
+# Returns the primary_conninfo for a standby of this new primary, based on this server's previous
+# primary_conninfo. The checkpoint is for pg_rewind, which reads the source server's latest
+# checkpoint.
+primary_host=$1 primary_port=$2 standby_name=$3
+
 sql -c CHECKPOINT
 current=$(sql -c 'SHOW primary_conninfo')
 # A server that has never been a standby has none, and neither has one whose template sets it for standbys only.
@@ -16,7 +19,7 @@ END
   secret=$(quote "$secret")
   current="user=$name password=$secret"
 fi
-conninfo=$(rewrite_conninfo "$current" "host='$1' hostaddr='' port='$2' application_name='$3'")
+conninfo=$(rewrite_conninfo "$current" "host='$primary_host' hostaddr='' port='$primary_port' application_name='$standby_name'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
 encoded=$(to_hex "$conninfo")
 ok "$encoded"

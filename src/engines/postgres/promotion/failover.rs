@@ -32,6 +32,9 @@ const DATA_LOSS_PROBE: &str = "postgres-remains";
 /// Timeout for a re-clone of a whole server.
 const RECLONE_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
+pub(super) const DATA_LOSS_SCRIPT: &str =
+    concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh"));
+
 /// Builds the probe that measures unreplicated WAL in the failed primary's container.
 pub(super) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
@@ -42,10 +45,7 @@ pub(super) fn measure_data_loss(
     let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
     let wal_end = candidate.wal_end()?.to_string();
     let timeline = candidate.timeline()?.to_string();
-    let argv = probe_argv(
-        concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")),
-        &[&wal_end, &timeline],
-    );
+    let argv = probe_argv(DATA_LOSS_SCRIPT, &[&wal_end, &timeline]);
     Some(Probe {
         id: DATA_LOSS_PROBE,
         container: member.container.clone(),

@@ -1,4 +1,5 @@
 # The end of a script in a helper pod: makes the data directory that of a standby.
+# Uses $dir, $slot and $conninfo of `connect-helper.sh`, and returns $method of the part in between.
 escape() {
   rest=$1
   while [ -n "$rest" ]; do
@@ -24,7 +25,7 @@ auto="$dir/postgresql.auto.conf"
   done
   # A template with this variable sets it at every start, with the current password.
   if [ "${POSTGRESQL_REPLICATION_MODE-${POSTGRES_REPLICATION_MODE-}}" != slave ]; then printf "primary_conninfo = '%s'\n" "$(escape "$conninfo")"; fi
-  printf "primary_slot_name = '%s'\n" "$4"
+  printf "primary_slot_name = '%s'\n" "$slot"
 } >"$auto.new"
 chown_to_server "$auto.new"
 chmod 600 "$auto.new"

@@ -1,8 +1,10 @@
-# Runs in the container of a server that does not respond: finds the end of its WAL, and counts the commits after $1 on timeline $2.
-# Read-only.
+# Runs in the container of a server that does not respond: finds the end of its WAL, and counts the
+# commits after $replicated_end on timeline $candidate_timeline. Read-only.
+replicated_end=$1 candidate_timeline=$2
+
 set -eu
 export LC_ALL=C
-dir= bin=
+dir='' bin=''
 for process in /proc/[0-9]*; do
   exe=$(readlink "$process/exe" 2>/dev/null) || continue
   case "$exe" in
@@ -35,10 +37,10 @@ if [ -z "$dir" ]; then
   dir=${PGDATA:-${PATRONI_POSTGRESQL_DATA_DIR:?data directory unknown}}
   bin=$(dirname "$(command -v postgres)")
 fi
-find_timeline
-if [ "$timeline" != "$2" ]; then
-  printf '{"from":"%s","end":null,"commits":0,"said":"it is on timeline %s, the candidate on %s"}\n' "$1" "$timeline" "$2"
+open_wal "$dir" "$bin"
+if [ "$wal_timeline" != "$candidate_timeline" ]; then
+  printf '{"from":"%s","end":null,"commits":0,"said":"it is on timeline %s, the candidate on %s"}\n' "$replicated_end" "$wal_timeline" "$candidate_timeline"
   exit
 fi
-count_commits "$1"
-printf '{"from":"%s","end":%s,"commits":%s,"said":"%s"}\n' "$1" "$(if [ -n "$end" ]; then printf '"%s"' "$end"; else printf null; fi)" "$commits" "$message"
+count_commits "$replicated_end"
+printf '{"from":"%s","end":%s,"commits":%s,"said":"%s"}\n' "$replicated_end" "$(if [ -n "$wal_end" ]; then printf '"%s"' "$wal_end"; else printf null; fi)" "$wal_commits" "$wal_message"

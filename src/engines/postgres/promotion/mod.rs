@@ -37,6 +37,11 @@ pub(in crate::engines) use failover::describe_data_loss;
 pub(super) use repair::repair;
 pub(in crate::engines) use unlogged::check_unlogged_tables;
 
+/// The scripts of the probes that only a promotion runs.
+#[cfg(test)]
+pub(in crate::engines) const PROMOTION_PROBES: [&str; 2] =
+    [failover::DATA_LOSS_SCRIPT, unlogged::SCRIPT];
+
 type Switchover<'a> = replication::Switchover<'a, Server>;
 pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
 

@@ -1,4 +1,6 @@
-# Promotes a standby with the statements $2, after the statements $1 have succeeded.
+# Promotes a standby with $promote_sql, after $wait_sql has succeeded.
+wait_sql=$1 promote_sql=$2
+
 # The old primary of an unfinished switchover is read-only by default.
 if [ -e "$dir/kubectl-stateful.default_transaction_read_only" ]; then
   restore_setting default_transaction_read_only
@@ -11,6 +13,6 @@ MARKER=$TMPDIR/kubectl-stateful.promoting
 # psql writes the file without starting a process, but does not report a full file system.
 echo "$started" >"$MARKER.test" || failed
 rm "$MARKER.test"
-printf '%s\n' "$1" '\o :marker' '\qecho :started' '\o' "$2" | sql -v "marker=$MARKER" -v "started=$started"
+printf '%s\n' "$wait_sql" '\o :marker' '\qecho :started' '\o' "$promote_sql" | sql -v "marker=$MARKER" -v "started=$started"
 discard_saved_setting synchronous_standby_names
 ok

@@ -1,14 +1,17 @@
-# Runs in a helper pod: rewinds (pg_rewind) or re-clones (pg_basebackup) a failed primary. The old data
-# is deleted only after the base backup completes.
-# $1 data directory, $2 host and $3 port of the primary, $4 slot name on the new primary or empty,
-# $5 the file that will have the primary_conninfo. If the data loss is limited: $6 the end of the replicated WAL, $7 the announced commits after it.
+# Runs in a helper pod: rewinds (pg_rewind) or re-clones (pg_basebackup) a failed primary. The old
+# data is deleted only after the base backup completes.
+# Uses $dir, $primary_host, $slot, $public_conninfo, $primary_server and $primary_identity of
+# `connect-helper.sh`, and sets $method for `finish-standby.sh`.
+# If the data loss is limited, it gets the end of the replicated WAL, and the commits after it.
+replicated_end=${1-} announced_commits=${2-}
+
 control_data() { as_owner pg_controldata -D "$dir" | values_of "$1:" | { read -r value && printf '%s\n' "$value"; } || true; }
 # A primary that started on an empty volume is another database, and the old data may be the only copy. An unreadable control file is
 # re-cloned.
 system=$(control_data 'Database system identifier')
-case $output in
+case $primary_identity in
   *"$system|"*) ;;
-  *) failed "the system identifier of $2 is not $system, so it is another database: save the old data, then delete it" ;;
+  *) failed "the system identifier of $primary_host is not $system, so it is another database: save the old data, then delete it" ;;
 esac
 # pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
@@ -19,8 +22,8 @@ recover() {
 }
 # The dry run changes nothing, and fails if the data cannot be rewound.
 rewind() {
-  [ -e "$dir/PG_VERSION" ] && recover && as_owner pg_rewind --dry-run -D "$dir" --source-server="$server" &&
-    as_owner pg_rewind -D "$dir" --source-server="$server"
+  [ -e "$dir/PG_VERSION" ] && recover && as_owner pg_rewind --dry-run -D "$dir" --source-server="$primary_server" &&
+    as_owner pg_rewind -D "$dir" --source-server="$primary_server"
 }
 # These paths mark the phases of a re-clone, so that an interrupted phase can be repeated.
 new=$dir/kubectl-stateful.new   # the copy is incomplete
@@ -32,12 +35,12 @@ clone() {
   if [ ! -e "$installing" ]; then
     if [ ! -e "$copy" ]; then
       rm -rf "$new"
-      needed=$(psql -XAtqw -d "$server" -c 'SET search_path = pg_catalog' -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
+      needed=$(psql -XAtqw -d "$primary_server" -c 'SET search_path = pg_catalog' -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
       free=$(df -Pk "$dir" | tail -n 1 | { read -r _ _ _ free _ && echo "$free"; })
       if [ "$free" -le "$needed" ]; then
         failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
       fi
-      as_standby as_owner pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$public_conninfo"
+      as_standby as_owner pg_basebackup -D "$new" -X stream -c fast ${slot:+-S "$slot"} -d "$public_conninfo"
       mv "$new" "$copy"
     fi
     mkdir -p "$old_data"
@@ -52,25 +55,25 @@ method=unchanged
 # backup_label plus standby.signal means an earlier attempt finished. Crash recovery would now write divergent WAL.
 if [ -e "$dir/backup_label" ] && [ -e "$dir/standby.signal" ]; then : >"$converted"; fi
 if [ -e "$copy" ] || [ -e "$installing" ]; then
-  clone "$@"
+  clone
   method=re-cloned
 elif [ ! -e "$converted" ]; then
   # The failed primary may have committed more between the measurement and the end of its pod.
-  if [ -n "${7-}" ]; then
+  if [ -n "$announced_commits" ]; then
     bin=$(dirname "$(command -v pg_rewind)")
-    find_timeline
-    count_commits "$6"
-    way_out="\`rebuild\` keeps it, and \`promote --to ${2%%.*}\` discards them"
-    if [ "$commits" -gt "$7" ]; then
-      failed "the old primary has $commits UNREPLICATED TRANSACTIONS instead of the announced $7, so its volume is unchanged: $way_out"
-    elif [ -z "$end" ]; then
-      failed "the old primary may have more UNREPLICATED TRANSACTIONS than the announced $7 ($message), so its volume is unchanged: $way_out"
+    open_wal "$dir" "$bin"
+    count_commits "$replicated_end"
+    way_out="\`rebuild\` keeps it, and \`promote --to ${primary_host%%.*}\` discards them"
+    if [ "$wal_commits" -gt "$announced_commits" ]; then
+      failed "the old primary has $wal_commits UNREPLICATED TRANSACTIONS instead of the announced $announced_commits, so its volume is unchanged: $way_out"
+    elif [ -z "$wal_end" ]; then
+      failed "the old primary may have more UNREPLICATED TRANSACTIONS than the announced $announced_commits ($wal_message), so its volume is unchanged: $way_out"
     fi
   fi
   if rewind; then
     method=rewound
   else
-    clone "$@"
+    clone
     method=re-cloned
   fi
   : >"$converted"

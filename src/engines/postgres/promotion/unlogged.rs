@@ -8,7 +8,7 @@ use crate::phrase::few;
 
 const PROBE_ID: &str = "postgres-unlogged";
 
-const SCRIPT: &str = concat!(
+pub(super) const SCRIPT: &str = concat!(
     include_str!("../../env_or_file.sh"),
     include_str!("../server.sh"),
     include_str!("list-unlogged-tables.sh")

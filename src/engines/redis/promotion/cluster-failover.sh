@@ -1,7 +1,9 @@
-# Promotes this replica in its cluster. The master pauses its clients until the replica has caught up; with FORCE as $2 the master
-# is not involved.
+# Promotes this replica in its cluster. The master pauses its clients until the replica has caught
+# up; with FORCE as $mode the master is not involved.
+mode=${1-}
+
 case $(cli CLUSTER NODES) in *myself,master*) ok ;; esac
-expect_ok CLUSTER FAILOVER ${2:+"$2"}
+expect_ok CLUSTER FAILOVER ${mode:+"$mode"}
 deadline=$(($(date +%s) + 20))
 while [ "$(date +%s)" -lt "$deadline" ]; do
   case $(cli CLUSTER NODES) in *myself,master*) ok ;; esac

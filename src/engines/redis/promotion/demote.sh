@@ -1,11 +1,14 @@
-# Makes the failed master at $2:$3 a replica of this server, known as $4:$5, as soon as it responds.
-info=$(replication_info -h "$2" -p "$3")
+# Makes the failed master at $failed_host:$failed_port a replica of this server, known as
+# $master_host:$master_port, as soon as it responds.
+failed_host=$1 failed_port=$2 master_host=$3 master_port=$4
+
+info=$(replication_info -h "$failed_host" -p "$failed_port")
 case $info in
-  *"master_host:$4"*) ok ;;
+  *"master_host:$master_host"*) ok ;;
   *role:*) ;;
-  *) exit_on_error 1 "${info:-$2 does not respond yet}" ;;
+  *) exit_on_error 1 "${info:-$failed_host does not respond yet}" ;;
 esac
-expect_ok -h "$2" -p "$3" REPLICAOF "$4" "$5"
+expect_ok -h "$failed_host" -p "$failed_port" REPLICAOF "$master_host" "$master_port"
 # Its configuration file is not on a PVC, so the passwords in it end with the pod.
-send_rewrite -h "$2" -p "$3"
+send_rewrite -h "$failed_host" -p "$failed_port"
 ok

@@ -1,6 +1,9 @@
-# Makes this sentinel fail over the master $2 without the agreement of others. A failover that is already running continues.
-reply=$(cli SENTINEL FAILOVER "$2")
+# Makes this sentinel fail over the master $master_name without the agreement of others. A failover
+# that is already running continues.
+master_name=$1
+
+reply=$(cli SENTINEL FAILOVER "$master_name")
 case $reply in
   OK | *INPROG*) ok ;;
-  *) failed "SENTINEL FAILOVER $2: $reply" ;;
+  *) failed "SENTINEL FAILOVER $master_name: $reply" ;;
 esac

@@ -1,4 +1,7 @@
-# Sets the replica-priority of this server to $2. Sentinels prefer the lowest one; 0 means never.
-expect_ok CONFIG SET replica-priority "$2"
+# Sets the replica-priority of this server to $priority. Sentinels prefer the lowest one; 0 means
+# never.
+priority=$1
+
+expect_ok CONFIG SET replica-priority "$priority"
 rewrite_config
 ok

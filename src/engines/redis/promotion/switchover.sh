@@ -1,21 +1,25 @@
-# Switches the master role to the replica that this master lists as $2:$3. Writes pause until the replica has caught up, at most
-# $4 ms; then the failover is cancelled. Disconnects clients: they find the new master through the Service.
+# Switches the master role to the replica that this master lists as $candidate_host:$candidate_port.
+# Writes pause until the replica has caught up, at most $timeout_ms; then the failover is cancelled.
+# Disconnects clients: they find the new master through the Service.
+candidate_host=$1 candidate_port=$2 timeout_ms=$3 candidate_name=$4
+
 case $(replication_info) in
   *role:master*) ;;
-  *"master_host:$2"* | *"master_host:$5"*) ok ;;
+  *"master_host:$candidate_host"* | *"master_host:$candidate_name"*) ok ;;
   *) failed "this server is not a master" ;;
 esac
-expect_ok FAILOVER TO "$2" "$3" TIMEOUT "$4"
+expect_ok FAILOVER TO "$candidate_host" "$candidate_port" TIMEOUT "$timeout_ms"
 # Writes pause until the candidate has acknowledged the last one, which a replica does once a second unless it is asked. The request has no
 # reply, and if it fails, the pause is only longer.
 for _ in 1 2 3 4 5; do
-  printf 'REPLCONF GETACK *\r\n' | cli -h "$2" -p "$3" --pipe --pipe-timeout 1 || break
+  printf 'REPLCONF GETACK *\r\n' | cli -h "$candidate_host" -p "$candidate_port" --pipe --pipe-timeout 1 || break
   sleep 0.02
 done </dev/null >/dev/null 2>&1 3>&- &
-candidate_host=$2 candidate_port=$3 name=$5 is_saved=
-# Waits at most $1 s for the end of the failover, with pauses of $2 s.
+is_saved=
+# Waits at most $max_seconds for the end of the failover, with pauses of $pause_seconds.
 wait_for_end() {
-  deadline=$(($(date +%s) + $1))
+  max_seconds=$1 pause_seconds=$2
+  deadline=$(($(date +%s) + max_seconds))
   while [ "$(date +%s)" -lt "$deadline" ]; do
     info=$(replication_info)
     case $is_saved$info in
@@ -24,7 +28,7 @@ wait_for_end() {
       # The candidate may take over at any time from now on, so this server must not restart as a master.
       *master_failover_state:failover-in-progress*) rewrite_config; is_saved=yes ;;
     esac
-    sleep "$2"
+    sleep "$pause_seconds"
   done
   return 1
 }
@@ -37,7 +41,7 @@ save_roles() {
       cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
       # clean-config.sh removes the credentials.
       send_rewrite -h "$candidate_host" -p "$candidate_port"
-      expect_ok REPLICAOF "$name" "$candidate_port" ;;
+      expect_ok REPLICAOF "$candidate_name" "$candidate_port" ;;
   esac
   rewrite_config
 }
@@ -48,4 +52,4 @@ if ! wait_for_end 50 0.05; then
 fi
 save_roles
 case $info in *role:slave*) ok ;; esac
-failed "$2:$3 did not take over within $4 ms; this server is still the master"
+failed "$candidate_host:$candidate_port did not take over within $timeout_ms ms; this server is still the master"
