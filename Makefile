@@ -38,8 +38,9 @@ demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=N
 test: ## lints, unit tests, scenes and the core of the live tests; without root or Debian, what needs neither
 	@tests/all core
 
-test-all: root ## the same with all live tests
-	@tests/all all
+PART := # from the command line only
+test-all: root ## the same with all live tests; PART=1/7 to PART=7/7: in parts of under an hour
+	@tests/all all $(PART)
 
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations
 	@tests/bench/run

@@ -13,9 +13,15 @@ defaults:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4, 5, 6, 7]
     uses: ./.github/workflows/suite.yml
     with:
       target: test-all
+      part: ${{ matrix.part }}
+      parts: ${{ strategy.job-total }}
 
   mover:
     strategy:

@@ -7,6 +7,14 @@ on:
         description: test or test-all
         type: string
         default: test
+      part:
+        description: the part of test-all, from 1; 0 for the whole target
+        type: number
+        default: 0
+      parts:
+        description: the number of parts
+        type: number
+        default: 0
       kubernetes:
         description: oldest, newest, or empty for the default of the test cluster
         type: string
@@ -25,6 +33,7 @@ jobs:
       options: --privileged --cgroupns=host --volume /var/tmp
     env:
       TARGET: ${{ inputs.target }}
+      PART: ${{ inputs.part != 0 && format('{0}/{1}', inputs.part, inputs.parts) || '' }}
       KUBECTL_STATEFUL_KUBERNETES: ${{ inputs.kubernetes }}
     steps:
       - uses: actions/checkout@v5
@@ -33,18 +42,19 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/kubectl-stateful
-          key: ${{ inputs.target }}-${{ inputs.kubernetes }}-${{ hashFiles('Cargo.lock', 'tests/cluster/**') }}
-          restore-keys: ${{ inputs.target }}-${{ inputs.kubernetes }}-
+          # The parts with live tests share their images. The first part builds the same as `make test`.
+          key: ${{ inputs.part == 1 && 'test' || inputs.target }}-${{ inputs.kubernetes }}-${{ hashFiles('Cargo.lock', 'tests/cluster/**') }}
+          restore-keys: ${{ inputs.part == 1 && 'test' || inputs.target }}-${{ inputs.kubernetes }}-
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add rustfmt clippy
-      - run: .ci/run "$TARGET"
+      - run: .ci/run "$TARGET" "PART=$PART"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: live-failures-${{ inputs.target }}-${{ inputs.kubernetes }}
+          name: live-failures-${{ inputs.target }}-${{ inputs.part }}-${{ inputs.kubernetes }}
           path: ~/.cache/kubectl-stateful/cargo/live-failures
           include-hidden-files: true
