@@ -71,8 +71,12 @@ mod tests {
             "{}",
             started.elapsed_seconds()
         );
-        let unlimited = Moment::now();
-        (0..1000).for_each(|_| Throttle::new(None).consume(1 << 30));
-        assert!(unlimited.elapsed_seconds() < 0.25);
+    }
+
+    #[test]
+    fn without_a_limit_no_wait_is_owed() {
+        let unlimited = Throttle::new(None);
+        unlimited.consume(1 << 30);
+        assert!(unlimited.bucket.lock().unwrap().1 >= 0.0);
     }
 }

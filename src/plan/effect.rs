@@ -9,7 +9,9 @@ use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, P
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name
 /// is never changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames,
+)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Effect {
     /// Scales the StatefulSet, if replicas and version are still as just read.

@@ -184,7 +184,17 @@ impl Relocation {
 }
 
 /// A stage of the migration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
     /// Sets the reclaim policy `Retain` on the old PVs.

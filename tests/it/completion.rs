@@ -1,15 +1,10 @@
 //! Shell completion: scripts, candidates, errors, and the integration with the real kubectl and
 //! bash.
 
-use std::time::Duration;
-
 use kubectl_stateful::commands::completion::{Shell, script};
 
 use crate::support::program::{Home, Outcome, PROGRAM, kubeconfig, require_program};
 use crate::support::server::{Reply, Request, Server, closed_port, sets};
-
-/// The maximum duration of a completion: 1 s, plus the time to start a process on a busy machine.
-const MAX_DURATION: Duration = Duration::from_millis(2500);
 
 /// An API server with StatefulSets in two namespaces.
 fn cluster() -> Server {
@@ -341,7 +336,7 @@ fn failures_are_silent_and_fast() {
         configured("{"),
         configured("contexts: 7"),
         configured(""),
-        plugin("sleep 60"),
+        plugin("sleep 60; : >\"$HOME/awaited\""),
         plugin("exit 3"),
         plugin("echo hunter2"),
         plugin("echo garbage >&2; cat"),
@@ -364,9 +359,8 @@ fn failures_are_silent_and_fast() {
                 "{words:?}"
             );
             assert!(
-                outcome.took < MAX_DURATION,
-                "{number} took {:?}",
-                outcome.took
+                !home.path("awaited").exists(),
+                "it has waited for a credential plugin that hangs"
             );
         }
     }

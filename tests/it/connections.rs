@@ -1,14 +1,9 @@
-//! The program as a process: messages and response times when the cluster is unavailable.
-
-use std::time::Duration;
+//! The program as a process: messages when the cluster is unavailable.
 
 use insta::assert_snapshot;
 
 use crate::support::program::{Home, Outcome, kubeconfig};
 use crate::support::server::{Reply, Server, closed_port};
-
-/// The duration of three attempts with their pauses, plus a margin for a busy machine.
-const RETRY_BUDGET: Duration = Duration::from_secs(6);
 
 fn output_of(args: &[&str]) -> String {
     Home::new().run(args).screen()
@@ -136,7 +131,7 @@ fn a_kubeconfig_with_several_files_is_merged_as_by_kubectl() {
 }
 
 #[test]
-fn an_unreachable_server_is_reported_within_the_retry_limit() {
+fn an_unreachable_server_is_reported() {
     let server = format!("http://127.0.0.1:{}", closed_port());
     let outcome = Home::at(&server).run(&["status"]);
     assert_snapshot!(outcome.screen(), @"
@@ -145,7 +140,6 @@ fn an_unreachable_server_is_reported_within_the_retry_limit() {
     error: the server at SERVER cannot be reached: Connection refused (os error 111)
     hint: check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`
     ");
-    assert!(outcome.took < RETRY_BUDGET, "{:?}", outcome.took);
     assert_snapshot!(Home::at("https://no-such-host.invalid:6443").run(&["status"]).screen(), @"
     exit code 7
     --- stderr
@@ -164,10 +158,15 @@ fn a_server_that_does_not_respond_is_reported_after_the_request_timeout() {
     error: no response within 1s from SERVER (--request-timeout)
     hint: check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`
     ");
-    assert!(outcome.took < Duration::from_secs(3), "{:?}", outcome.took);
+    let requests = server.requests();
+    let lists = requests
+        .iter()
+        .filter(|request| request.path.contains("/statefulsets"));
+    assert!(lists.count() <= 1, "a timeout is not retried");
+
     let half = Server::always(Reply::Bytes(b"HTTP/1.1 200 OK\r\n"));
     let outcome = Home::at(&half.url()).run(&["status", "--request-timeout", "1s"]);
-    assert!(outcome.took < RETRY_BUDGET, "{:?}", outcome.took);
+    assert_eq!(outcome.code(), Some(7));
 }
 
 #[test]

@@ -12,9 +12,10 @@ use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::{Allow, Overrides, Rule, Snapshot};
 use kubectl_stateful::phrase::Text;
 use kubectl_stateful::plan::{
-    AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Step,
+    AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Run, RunId, Stage, Step,
 };
 use kubectl_stateful::planner::{self, Migrate, Promote, ScaleDown, Situation};
+use strum::VariantNames as _;
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
 use crate::support::sample::sample;
@@ -398,20 +399,19 @@ async fn sweep(
     cases
 }
 
-/// Counts the variants of an enum in its source, so that a new one needs a scenario.
-fn count_variants(source: &str, name: &str) -> usize {
-    let body = source
-        .split_once(&format!("pub enum {name} {{"))
-        .unwrap()
-        .1
-        .lines()
-        .take_while(|line| *line != "}");
-    body.filter(|line| {
-        line.strip_prefix("    ")
-            .is_some_and(|rest| rest.starts_with(char::is_uppercase))
-    })
-    .count()
-}
+/// The effects that need no scenario.
+const NOT_SIMULATED: [&str; 6] = [
+    // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
+    "HoldRollout",
+    "SetTemplate",
+    "Resize",
+    "SnapshotClaims",
+    // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at each
+    // step.
+    "Rebind",
+    // `tests/live/pooler.rs` kills a pause.
+    "Poolers",
+];
 
 #[tokio::test(start_paused = true)]
 async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
@@ -433,18 +433,19 @@ async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
         failures.len(),
         failures.join("\n")
     );
-    // The simulation has no revisions and drivers: `tests/scenes` has the four effects of rollouts,
-    // resizes and snapshots. Its servers keep no data on volumes: `tests/live/exchange.rs` kills
-    // the exchange at every step, and `pooler.rs` a pause.
-    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 6;
-    let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
-    assert_eq!(
-        (
-            cluster.applied_effects.take().len(),
-            cluster.applied_stages.take().len()
-        ),
-        (effects, stages)
-    );
+
+    let effects = cluster.applied_effects.take();
+    for effect in Effect::VARIANTS {
+        assert_eq!(
+            effects.contains(effect),
+            !NOT_SIMULATED.contains(effect),
+            "whether a scenario applies the effect {effect}"
+        );
+    }
+    let stages = cluster.applied_stages.take();
+    for stage in Stage::VARIANTS {
+        assert!(stages.contains(stage), "no scenario has the stage {stage}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

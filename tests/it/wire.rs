@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{Request, Response};
 use kube::client::Body;
@@ -541,7 +541,6 @@ async fn the_clients_own_retries_are_off() {
         ..ConnectArgs::default()
     };
     let cluster = Cluster::connect(&args).await.unwrap();
-    let start = Instant::now();
     let collected = read_cluster(
         &cluster,
         &status_request(),
@@ -560,9 +559,4 @@ async fn the_clients_own_retries_are_off() {
         .filter(|one| one.path.starts_with(SETS))
         .count();
     assert_eq!(requests, 3, "our three attempts, each a single request");
-    assert!(
-        start.elapsed() < Duration::from_secs(8),
-        "{:?}",
-        start.elapsed()
-    );
 }

@@ -32,7 +32,10 @@ fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
 
 /// Every start makes the first member a primary, and each other one its standby.
 pub(crate) fn postgres(class: &str) -> String {
-    let script = r#"if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; else touch $PGDATA/standby.signal; fi; exec docker-entrypoint.sh "$@""#;
+    let script = concat!(
+        "if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; ",
+        r#"else touch $PGDATA/standby.signal; fi; exec docker-entrypoint.sh "$@""#
+    );
     let command = format!("command: [bash, -c, '{script}', postgres]\n        args: [-c, shared");
     by_ordinal("postgres", class, &[("args: [-c, shared", &command)])
 }
@@ -321,17 +324,43 @@ fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
     assert_settled(&db, "a rejoin");
 }
 
+/// Waits until the journal has the beginning of the step of a progress line, which is printed
+/// first.
+fn until_journaled(db: &Database, progress: &str) {
+    let (number, _) = progress.split_once('/').expect("a progress line");
+    let index = number.parse::<usize>().expect("the number of a step") - 1;
+    let began = serde_json::json!({"began": {"step": index}}).to_string();
+    eventually(&began, || {
+        let query = [
+            "get",
+            "configmaps",
+            "--output=jsonpath={.items[*].data.entries}",
+        ];
+        let entries = db.namespace.kubectl(&query).ok();
+        if entries.contains(&began) {
+            Ok(())
+        } else {
+            Err(entries)
+        }
+    });
+}
+
 #[test]
 fn an_undo_needs_no_candidate_whose_pod_is_deleted_during_its_promotion() {
     let db = install(POSTGRES, "no-candidate", &postgres("local-path"));
-    db.kill_at("promote db --to 1", "promote the data");
+    // `promote.sh` blocks when it writes to this pipe, so the step cannot end before the kill.
+    db.sh("db-1", "mkfifo /dev/shm/kubectl-stateful.promoting.test");
+    db.interrupt("promote db --to 1", "-KILL", |progress| {
+        let is_promotion = progress.contains("promote the data");
+        if is_promotion {
+            until_journaled(&db, progress);
+        }
+        is_promotion
+    });
     db.kubectl("delete pod db-1");
     let undo = db.run("undo db");
     db.until_written(1);
-    // If the kill comes before the journal has the step, the candidate is still a standby.
-    if db.printed(&undo.stderr, "rebuild").is_some() {
-        db.rebuild_as_printed(&undo.stderr);
-    }
+    db.rebuild_as_printed(&undo.stderr);
     assert_settled(&db, "an undo without the candidate");
 }
 

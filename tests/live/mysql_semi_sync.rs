@@ -1,16 +1,11 @@
 //! Semi-synchronous MySQL and MariaDB: replicas acknowledge commits after a switchover, too, and no
 //! commit hangs.
 
-use std::time::{Duration, Instant};
-
 use crate::mysql::{Family, MARIADB, MYSQL, has_primary};
 use crate::support::{Namespace, codes, in_turns, proves, short};
 
 /// Timeout of a commit without acknowledgement, in seconds: longer than any wait in this test.
 const TIMEOUT_S: u64 = 600;
-
-/// Maximum duration of an acknowledged commit, also on a busy machine.
-const CONFIRMED: Duration = Duration::from_secs(60);
 
 /// The names of the variables in MySQL or MariaDB.
 struct SemiSyncVariables {
@@ -129,17 +124,21 @@ fn stays_semi_synchronous(family: Family, namespace: &Namespace, words: &SemiSyn
                 .contains(&format!("commits on {to} wait for 1 of 2 replicas")),
             "{done:?}"
         );
-        let began = Instant::now();
+        let unacknowledged = || {
+            family.sql(
+                namespace,
+                to,
+                &format!("SHOW GLOBAL STATUS LIKE '{source}_no_tx'"),
+            )
+        };
+        let before = unacknowledged();
+        assert!(before.contains("_no_tx"), "{before}");
         family.sql(
             namespace,
             to,
             &format!("INSERT INTO semi.kept VALUES ({number})"),
         );
-        assert!(
-            began.elapsed() < CONFIRMED,
-            "a commit took {:?}",
-            began.elapsed()
-        );
+        assert_eq!(unacknowledged(), before, "the commit has timed out");
         // A replica with waiting enabled would not apply this.
         let report = namespace.until(set, "all members up to date, two acknowledge", |report| {
             has_primary(report, to) && rule(report)

@@ -4,28 +4,33 @@ use crate::promote::wait_for_primary;
 use crate::support::{Namespace, Running, eventually, print_screen, proves};
 
 const PROMOTE: &str = include_str!("../../src/engines/postgres/promotion/promote.sql");
+const END_CONFLICTS: &str = include_str!("../../src/engines/postgres/promotion/end-conflicts.sql");
 
-/// Number of promotions. Without the workaround in the statement, one in five takes 5 s.
+/// Number of promotions. Without the workaround in the statement, one in five waits for
+/// `wal_retrieve_retry_interval`, which is longer here than the timeout of the statement.
 const TRIES: usize = 16;
 
 /// Promotes a standby repeatedly, on two servers in one pod, right after its WAL receiver has ended
-/// and before the next one has started. Prints the milliseconds of each. $0 is the statement, $1
+/// and before the next one has started. Prints a line for each. $0 is the statement, $1
 /// the number of promotions.
 const PROMOTE_REPEATEDLY: &str = r#"
     set -eu
     cd "$(mktemp -d)"
     export PGHOST=$PWD PGUSER=postgres PGDATABASE=postgres
     initdb -D first -U postgres -A trust -N >/dev/null
-    printf "port = 7001\nunix_socket_directories = '$PWD'\nlisten_addresses = '127.0.0.1'\nfsync = off\n" >>first/postgresql.conf
+    printf '%s\n' 'port = 7001' "unix_socket_directories = '$PWD'" 'fsync = off' \
+      "listen_addresses = '127.0.0.1'" 'wal_retrieve_retry_interval = 1h' >>first/postgresql.conf
     pg_ctl -D first -l log -w start >/dev/null
     pg_basebackup -p 7001 -D base -R -c fast
     echo 'port = 7002' >>base/postgresql.conf
-    sql() { psql -p 7002 -XAtq "$@"; }
+    sql() { psql -p 7002 -XAtq -v ON_ERROR_STOP=1 "$@"; }
     for try in $(seq "$1"); do
       cp -a base second
       pg_ctl -D second -l log -w start >/dev/null
-      until receiver=$(sql -c "SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'") && [ -n "$receiver" ]; do sleep 0.05; done
-      printf '%s\n' '\! kill '"$receiver" 'SELECT pg_sleep(0.002);' '\timing on' "$0;" | sql | sed -n 's/^Time: \([0-9]*\).*/\1/p' | tail -n 1
+      streaming="SELECT pid FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+      until receiver=$(sql -c "$streaming") && [ -n "$receiver" ]; do sleep 0.05; done
+      printf '%s\n' '\! kill '"$receiver" 'SELECT pg_sleep(0.002);' "$0" | sql >/dev/null
+      sql -c "SELECT 'promoted' WHERE NOT pg_is_in_recovery()"
       pg_ctl -D second -m immediate stop >/dev/null
       rm -r second
     done
@@ -34,7 +39,10 @@ const PROMOTE_REPEATEDLY: &str = r#"
 pub(crate) fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately(
     namespace: &Namespace,
 ) {
-    let (statement, tries) = (PROMOTE.replace("{seconds}", "20"), TRIES.to_string());
+    let statement = PROMOTE
+        .replace("{seconds}", "60")
+        .replace("{end conflicts}", END_CONFLICTS);
+    let tries = TRIES.to_string();
     let user = [
         "setpriv",
         "--reuid=postgres",
@@ -47,14 +55,9 @@ pub(crate) fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediatel
     ]
     .concat();
     let output = namespace.exec("db-2", &argv).ok();
-    let times: Vec<u32> = output
-        .lines()
-        .map(|line| line.parse().expect("milliseconds"))
-        .collect();
-    let longest = times.iter().max().expect("a time");
-    assert!(times.len() == TRIES && *longest < 3000, "{times:?} ms");
+    assert_eq!(output.matches("promoted").count(), TRIES, "{output}");
     proves(format!(
-        "{TRIES} promotions right after the receiver ended took at most {longest} ms"
+        "{TRIES} promotions right after the receiver ended did not wait for the next one"
     ));
 }
 

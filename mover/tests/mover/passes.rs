@@ -305,13 +305,9 @@ fn the_bandwidth_limit_applies_only_while_the_source_is_in_use() {
     fs::write(pair.source.join("a"), Random::new(9).bytes(3_000_000)).unwrap();
     let outcome = pair.live().unwrap();
     assert!(outcome.seconds.copy > 1.2, "{outcome:?}");
-    // With this limit it would take five minutes.
-    pair.bytes_per_second = Some(10_000);
-    let outcome = pair.last().unwrap();
-    assert!(
-        outcome.bytes_read == 3_000_000 && outcome.seconds.copy < 100.0,
-        "{outcome:?}"
-    );
+    // With this limit it would take a month.
+    pair.bytes_per_second = Some(1);
+    assert_eq!(pair.last().unwrap().bytes_read, 3_000_000);
 }
 
 #[test]

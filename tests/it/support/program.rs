@@ -4,7 +4,6 @@ use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
@@ -95,11 +94,9 @@ impl Home {
     }
 
     pub(crate) fn finish(&self, command: &mut Command) -> Outcome {
-        let start = Instant::now();
         let output = command.output().unwrap();
         Outcome {
             output,
-            took: start.elapsed(),
             hidden: self.replacements(),
         }
     }
@@ -116,8 +113,6 @@ impl Home {
 /// The result of a run of the program.
 pub(crate) struct Outcome {
     output: Output,
-    /// The duration of the run.
-    pub(crate) took: Duration,
     hidden: Vec<(String, String)>,
 }
 

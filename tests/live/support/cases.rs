@@ -37,8 +37,7 @@ pub(crate) fn cases(requests: u32, faults: &[Fault], sample: usize) -> (usize, V
         Err(_) => (1, (all.len() / sample) | 1),
     };
     assert!((1..=parts).contains(&part), "part {part} of {parts}");
-    (
-        all.len(),
-        all.into_iter().skip(part - 1).step_by(parts).collect(),
-    )
+    let chosen: Vec<Case> = all.iter().copied().skip(part - 1).step_by(parts).collect();
+    assert!(!chosen.is_empty(), "no case for {requests} requests");
+    (all.len(), chosen)
 }

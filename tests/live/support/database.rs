@@ -320,9 +320,13 @@ impl Database {
     /// Kills a command when it starts the step with this text.
     #[track_caller]
     pub(crate) fn kill_at(&self, line: &str, step: &str) {
-        self.interrupt(line, "-KILL", |progress| progress.contains(step));
+        let mut was_reached = false;
+        self.interrupt(line, "-KILL", |progress| {
+            was_reached = progress.contains(step);
+            was_reached
+        });
         assert!(
-            codes(&self.report()).contains(&"unfinished-run"),
+            was_reached && codes(&self.report()).contains(&"unfinished-run"),
             "{line} was not killed at {step}"
         );
     }
@@ -342,6 +346,7 @@ impl Database {
             });
             let report = self.report();
             if !codes(&report).contains(&"unfinished-run") {
+                assert!(last > 0, "{first} has ended before its first step");
                 return proves(format!("killed at {last} steps"));
             }
             assert!(

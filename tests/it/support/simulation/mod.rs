@@ -11,7 +11,6 @@ mod world;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
-use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -19,7 +18,7 @@ use kubectl_stateful::cluster::ClusterError;
 use kubectl_stateful::execute::{ExecutionTarget, SendError};
 use kubectl_stateful::journal::{Journal, JournalError};
 use kubectl_stateful::model::{Gap, Resource, Snapshot};
-use kubectl_stateful::plan::{Effect, JournalEntry, JournalEvent, Plan, RequiredReads, Stage};
+use kubectl_stateful::plan::{Effect, JournalEntry, JournalEvent, Plan, RequiredReads};
 use tokio::sync::Notify;
 
 pub(crate) use acts::Act;
@@ -60,8 +59,8 @@ pub(crate) struct FakeCluster {
     pub(crate) world: RefCell<World>,
     process: RefCell<Option<Process>>,
     idle_requests: Cell<u32>,
-    pub(crate) applied_effects: RefCell<HashSet<Discriminant<Effect>>>,
-    pub(crate) applied_stages: RefCell<HashSet<Discriminant<Stage>>>,
+    pub(crate) applied_effects: RefCell<HashSet<&'static str>>,
+    pub(crate) applied_stages: RefCell<HashSet<&'static str>>,
     /// The number of applied effects.
     pub(crate) changes: Cell<u32>,
     /// The entries in the journal.
@@ -225,11 +224,9 @@ impl ExecutionTarget for FakeCluster {
         let apply = |world: &mut World, process: &mut Process| {
             world.apply(effect, process)?;
             self.changes.set(self.changes.get() + 1);
-            self.applied_effects
-                .borrow_mut()
-                .insert(discriminant(effect));
+            self.applied_effects.borrow_mut().insert(effect.into());
             if let Effect::Relocate { stage, .. } = effect {
-                self.applied_stages.borrow_mut().insert(discriminant(stage));
+                self.applied_stages.borrow_mut().insert(stage.into());
             }
             self.idle_requests.set(0);
             Ok(())
