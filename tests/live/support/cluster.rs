@@ -2,6 +2,7 @@
 
 use std::cell::LazyCell;
 use std::fs::File;
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use super::api::until_field;
@@ -350,4 +351,33 @@ fn repair_nodes() {
             node.start();
         }
     }
+}
+
+/// `ip route get` only looks into the routing table, so even a failure sends no packet.
+#[test]
+fn no_address_of_the_cluster_is_routed_off_the_machine() {
+    let query = [
+        "get",
+        "service/kubernetes",
+        "--namespace=default",
+        "--output=jsonpath={.spec.clusterIP}",
+    ];
+    let service: Ipv4Addr = run("kubectl", &query)
+        .ok()
+        .trim()
+        .parse()
+        .expect("an address");
+    // The addresses and the name of the bridge are those of tests/cluster/lib/layout.sh.
+    let network = service.octets()[1];
+    let bridge = format!("ks{}", network - 100);
+    let pod_of_no_node = Ipv4Addr::new(10, network, 250, 2);
+
+    for address in [service, pod_of_no_node] {
+        let route = run("ip", &["route", "get", &address.to_string()]).ok();
+        assert!(route.contains(&format!(" dev {bridge} ")), "{route}");
+    }
+
+    let forwarding =
+        std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{bridge}/forwarding"));
+    assert_eq!(forwarding.expect("a bridge").trim(), "0");
 }
