@@ -11,7 +11,8 @@ use crate::support::{Namespace, eventually, load_image, proves, row, rows, short
 
 /// Prints the time of each acknowledged write, which is also its ID.
 const WRITER: &str = r#"for (;; sleep(100)) try {
-  var id = Date.now(), reply = db.runCommand({insert: "written", documents: [{_id: id}], writeConcern: {w: "majority"}});
+  var id = Date.now(), reply = db.runCommand({insert: "written", documents: [{_id: id}],
+    writeConcern: {w: "majority"}});
   if (reply.n === 1 && !reply.writeConcernError) print(id);
 } catch (error) {}"#;
 
@@ -153,13 +154,17 @@ impl ReplicaSet {
                 self.eval(&to, "print(db.isMaster().ismaster)").trim(),
                 "true"
             );
+            let reason = self.eval(
+                &to,
+                "print(rs.status().electionCandidateMetrics.lastElectionReason)",
+            );
+            assert!(
+                reason.contains("stepUpRequest"),
+                "the handover has stalled: {reason}"
+            );
         }
         self.assert_has_every_write("mongo-0");
         let pause = self.longest_pause();
-        assert!(
-            pause < 5000,
-            "no write for {pause} ms: an election has stalled"
-        );
         proves(format!(
             "{times} switchovers end on the chosen member and lose no write; the longest pause is \
              {pause} ms"
@@ -231,7 +236,8 @@ fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
     namespace.wait_for_ready_pods("mongo", 5);
     set.eval(
         "mongo-0",
-        r#"rs.add({host: "mongo-3.mongo:27017", hidden: true, priority: 0, votes: 0}); rs.addArb("mongo-4.mongo:27017");
+        r#"rs.add({host: "mongo-3.mongo:27017", hidden: true, priority: 0, votes: 0});
+          rs.addArb("mongo-4.mongo:27017");
            var config = rs.conf(); config.members[0].priority = 5; rs.reconfig(config)"#,
     );
     let report = namespace.until("mongo", "a hidden member and an arbiter", |report| {
