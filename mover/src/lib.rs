@@ -6,9 +6,12 @@
 //! ([`event`]). docs/mover.md describes the protocol.
 //!
 //! ```text
-//! source pod                                       target pod
-//! send -> pass -> walk -> copy  ==TLS 1.3, keys==> receive -> session -> reconcile -> apply -> settle
-//!             `-> index (block hashes sent, verified or not)        `-> check (reads the target back)
+//! source pod   send -> pass -> walk -> copy
+//!    ||                    `-> index (block hashes sent, verified or not)
+//!    || TLS 1.3, keys
+//!    \/
+//! target pod   receive -> session -> reconcile -> apply -> settle
+//!                               `-> check (reads the target back)
 //! ```
 //!
 //! The plugin uses only [`request`], [`event`], [`key`] and [`program`], on every platform. Nothing

@@ -20,7 +20,10 @@ pub enum NoMover {
         error: io::Error,
     },
     /// The file is not a static program for this architecture.
-    #[error("{} is not a static Linux program for {architecture}: `scripts/mover` builds one", .path.display())]
+    #[error(
+        "{} is not a static Linux program for {architecture}: `scripts/mover` builds one",
+        .path.display()
+    )]
     Unfit {
         /// The path of the file.
         path: PathBuf,

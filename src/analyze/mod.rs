@@ -1,7 +1,8 @@
 //! Finds out the state of the databases in a snapshot. No I/O.
 //!
 //! ```text
-//! Snapshot -> facts     what is the case: databases, members and their roles, volumes, what is safe to stop
+//! Snapshot -> facts     what is the case: databases, members and their roles, volumes,
+//!                       what is safe to stop
 //!          -> findings  what is wrong with which object, what explains it, and what to do
 //!          -> report    both for `status`, with equal findings merged; the planner never reads it
 //! ```

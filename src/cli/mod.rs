@@ -26,8 +26,8 @@ const COMPLETER: &str = "kubectl_complete-stateful";
 
 /// Switch over, restart, move and resize databases on plain StatefulSets
 #[derive(Debug, Parser)]
-#[command(name = PROGRAM, bin_name = "kubectl stateful", version, max_term_width = 100, propagate_version = false,
-          disable_help_subcommand = true, after_help = "Examples:
+#[command(name = PROGRAM, bin_name = "kubectl stateful", version, max_term_width = 100,
+          propagate_version = false, disable_help_subcommand = true, after_help = "Examples:
   # List the databases of all namespaces
   kubectl stateful status -A --probe
 

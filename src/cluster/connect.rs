@@ -61,7 +61,8 @@ pub struct ConnectArgs {
     #[arg(long, global = true)]
     pub insecure_skip_tls_verify: bool,
     /// Timeout of each request to the API server, for example 1s or 2m; 0 means no timeout
-    #[arg(long, global = true, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
+    #[arg(value_parser = parse_duration)]
     pub request_timeout: Duration,
     /// Whether credential plugins may prompt the user.
     #[arg(skip)]

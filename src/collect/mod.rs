@@ -373,7 +373,7 @@ async fn read_objects(
         fields: None,
     };
     let all = Filter::default();
-    let (sets, pods, claims, volumes, classes, nodes, pdbs, autoscalers, services, endpoints) = tokio::join!(
+    let lists = tokio::join!(
         read::<wire::StatefulSet>(cluster, scope, all, keep),
         read::<wire::Pod>(cluster, scope, pods, keep),
         read::<wire::Claim>(cluster, scope, all, keep),
@@ -385,6 +385,8 @@ async fn read_objects(
         read::<wire::Service>(cluster, scope, all, keep),
         read::<wire::EndpointSlice>(cluster, scope, all, keep),
     );
+    let (sets, pods, claims, volumes, classes, nodes, pdbs, autoscalers, services, endpoints) =
+        lists;
     let mut collected = sets?;
     for (resource, part) in [
         (Resource::Pods, pods),

@@ -219,7 +219,10 @@ async fn leftovers(
             && volume.phase() == "Released"
         {
             let patch = kubectl(
-                r#"patch pv {} --type merge -p '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'"#,
+                concat!(
+                    "patch pv {} --type merge -p ",
+                    r#"'{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'"#
+                ),
                 &[&volume.name()],
             );
             found.push(text!(

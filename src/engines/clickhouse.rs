@@ -46,19 +46,22 @@ print_section version query 'SELECT version()' || {
   code=$?
   if [ -z "$password" ]; then
     case $(query 'SELECT 1' 2>&1 </dev/null) in
-      *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*) no_credentials "the container has no CLICKHOUSE_PASSWORD" ;;
+      *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*)
+        no_credentials "the container has no CLICKHOUSE_PASSWORD" ;;
     esac
   fi
   exit "$code"
 }
 print_section replicas query 'SELECT * FROM system.replicas FORMAT JSONEachRow'
 # A Distributed table has data only until it has sent them to other servers.
-print_section local query "SELECT (SELECT count() FROM system.tables WHERE (notEmpty(data_paths) OR total_rows > 0)
+print_section local query "SELECT (SELECT count() FROM system.tables
+  WHERE (notEmpty(data_paths) OR total_rows > 0)
     AND database NOT IN ('system', 'INFORMATION_SCHEMA', 'information_schema')
     AND engine NOT LIKE 'Replicated%' AND engine NOT LIKE 'Shared%' AND engine NOT LIKE '%View'
     AND engine NOT IN ('Distributed', 'Merge', 'Alias', 'Dictionary'))
   + (SELECT count() FROM system.distribution_queue WHERE data_files > 0)"
-print_section connections query "SELECT toUInt32(sum(value)) FROM system.metrics WHERE metric IN ('TCPConnection', 'HTTPConnection')"
+print_section connections query "SELECT toUInt32(sum(value)) FROM system.metrics
+  WHERE metric IN ('TCPConnection', 'HTTPConnection')"
 echo '# end'
 "#
 );

@@ -42,7 +42,10 @@ const ID: &str = "minio";
 const SCRIPT: &str = concat!(
     include_str!("sections.sh"),
     r#"
-code() { curl -sSk -o /dev/null --max-time 2 -w '%{http_code}' "$scheme://127.0.0.1:${MINIO_API_PORT_NUMBER:-9000}/minio/health/$1"; }
+code() {
+  curl -sSk -o /dev/null --max-time 2 -w '%{http_code}' \
+    "$scheme://127.0.0.1:${MINIO_API_PORT_NUMBER:-9000}/minio/health/$1"
+}
 command -v curl >/dev/null 2>&1 || { echo "curl not found in the container" >&2; exit 127; }
 scheme=http
 # A server with TLS does not respond properly to plain HTTP.

@@ -60,7 +60,9 @@ printf '# program\n%s\n' "$server"
 print_section status state || exit
 status=$output
 print_section peers "$server" operator raft list-peers -format=json
-case $status in *'"is_self": true'*) print_section capabilities "$server" token capabilities sys/step-down ;; esac
+case $status in *'"is_self": true'*)
+  print_section capabilities "$server" token capabilities sys/step-down ;;
+esac
 echo '# end'
 "#
 );

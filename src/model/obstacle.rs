@@ -114,7 +114,10 @@ mod tests {
     fn missing_programs_are_found_in_the_messages_of_runtimes_and_shells() {
         for (line, program) in [
             (
-                r#"unable to start container process: exec: "sh": executable file not found in $PATH: unknown"#,
+                concat!(
+                    r#"unable to start container process: exec: "sh": executable file not "#,
+                    "found in $PATH: unknown"
+                ),
                 "sh",
             ),
             (

@@ -37,7 +37,8 @@ pub enum Allow {
 macro_rules! rules {
     ($($name:ident $(allow $allow:ident)?: $text:literal;)*) => {
         /// A reason for which a change can be refused. Its name is stable, for scripts.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, strum::Display, strum::IntoStaticStr, strum::VariantArray)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize, strum::Display, strum::IntoStaticStr, strum::VariantArray)]
         #[cfg_attr(test, derive(schemars::JsonSchema))]
         #[serde(rename_all = "camelCase")]
         #[strum(serialize_all = "camelCase")]

@@ -9,13 +9,15 @@ const NAME: &str = "kubectl-stateful";
 
 /// Reads the script that comes on the standard input, up to a line with `$0`. `read` consumes no
 /// byte after that line, so the script can read the rest. A script that was cut off does not run.
-const LOADER: &str = r#"script= line=; while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
+const LOADER: &str = r#"script= line=
+while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
 "; done; [ "$line" = "$0" ] || exit"#;
 
 /// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could
 /// wait forever, so it ends after the first time.
 const REPEATER: &str = r#"limit=$2; timeout 1 true 2>/dev/null || limit=; while :; do
-script=$script ${limit:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"; echo "$1$?"; echo "$1" >&2
+script=$script ${limit:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"
+echo "$1$?"; echo "$1" >&2
 limit=$(timeout "$3" sh -c 'read -r limit && echo "$limit"' 2>/dev/null) || exit 0; done"#;
 
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.

@@ -236,7 +236,11 @@ impl Workload {
     /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts
     /// from the first ordinal.
     pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
-        matches!(self.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < self.first_ordinal.saturating_add(partition))
+        matches!(
+            self.update,
+            UpdateStrategy::RollingUpdate { partition, .. }
+                if ordinal < self.first_ordinal.saturating_add(partition)
+        )
     }
 
     /// Whether `rollout` has set `OnDelete`, and has not restored the update strategy yet.

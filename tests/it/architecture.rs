@@ -329,3 +329,73 @@ fn suggested_commands_are_not_written_as_prose() {
         }
     }
 }
+
+/// The numbers of the lines with more than 100 columns, except lone URLs and inline snapshots.
+fn long_lines(source: &str) -> Vec<usize> {
+    let mut numbers = Vec::new();
+    let mut snapshot_end: Option<&str> = None;
+    for (number, line) in (1..).zip(source.lines()) {
+        if let Some(end) = snapshot_end {
+            if line.trim_start().starts_with(end) {
+                snapshot_end = None;
+            }
+            continue;
+        }
+
+        let mut code = line;
+        for (start, end) in [(" @\"", "\""), (" @r\"", "\""), (" @r#\"", "\"#")] {
+            if let Some((before, snapshot)) = line.split_once(start) {
+                code = before;
+                if snapshot.is_empty() {
+                    snapshot_end = Some(end);
+                }
+            }
+        }
+        if code.chars().count() > 100 && !is_lone_url(code) {
+            numbers.push(number);
+        }
+    }
+    assert_eq!(snapshot_end, None, "an inline snapshot does not end");
+    numbers
+}
+
+/// Whether a line is a comment with only a URL, which may have the label of a link.
+fn is_lone_url(line: &str) -> bool {
+    let Some(comment) = line.trim_start().strip_prefix("//") else {
+        return false;
+    };
+    let text = comment.trim_start_matches(['/', '!', ' ']);
+    let url = text.split_once("]: ").map_or(text, |(_, url)| url);
+    url.contains("https://") && !url.contains(' ')
+}
+
+/// rustfmt wraps neither comments, strings nor macros, and silently skips a whole expression that
+/// has a line which it cannot make fit.
+#[test]
+fn lines_of_rust_fit_100_columns() {
+    let mut paths = Vec::new();
+    for directory in ["src", "mover", "tests"] {
+        find(&root().join(directory), "rs", &mut paths);
+    }
+    let mut offenders = Vec::new();
+    for path in paths {
+        for number in long_lines(&std::fs::read_to_string(&path).unwrap()) {
+            offenders.push(format!("{}:{number}", path.display()));
+        }
+    }
+    report(&offenders, "wrap these lines at 100 columns");
+}
+
+#[test]
+fn only_lone_urls_and_inline_snapshots_may_be_longer() {
+    let source = [
+        "// <https://LONG>",
+        "// See <https://LONG>",
+        "assert_snapshot!(screen, @\"",
+        "LONG",
+        "\");",
+        "let text = \"LONG\";",
+    ];
+    let source = source.join("\n").replace("LONG", &"x".repeat(101));
+    assert_eq!(long_lines(&source), [2, 6]);
+}

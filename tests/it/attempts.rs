@@ -46,7 +46,11 @@ async fn requirements_are_checked_again_before_the_second_attempt() {
     };
     let end = run_with_retry(&cluster, step.clone(), || cluster.scale_as_another_user(5)).await;
     assert!(
-        matches!(end, End::Stopped(StopReason::Failed { ref why, .. }) if why.without_flags().contains("replicas is 5, not 4")),
+        matches!(
+            end,
+            End::Stopped(StopReason::Failed { ref why, .. })
+                if why.without_flags().contains("replicas is 5, not 4")
+        ),
         "{end:?}"
     );
     assert!(
@@ -122,7 +126,11 @@ async fn a_read_that_spans_a_suspend_permits_no_change() {
         .set(std::time::Duration::from_secs(3600));
     let end = run_process(&cluster, &plan(&cluster), &Interrupt::default(), &|_| ()).await;
     assert!(
-        matches!(&end, End::Stopped(StopReason::Failed { why, .. }) if why.without_flags().contains("took too long")),
+        matches!(
+            &end,
+            End::Stopped(StopReason::Failed { why, .. })
+                if why.without_flags().contains("took too long")
+        ),
         "{end:?}"
     );
     assert_eq!(cluster.replicas(), FROM);

@@ -242,8 +242,10 @@ fn names_come_from_the_file_of_the_from_flag() {
     home.file(
         "dump.json",
         r#"{"kind":"List","items":[
-            {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"es","namespace":"logs"}},
-            {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"mq","namespace":"shop"}}]}"#,
+            {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"es",
+              "namespace":"logs"}},
+            {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"mq",
+              "namespace":"shop"}}]}"#,
     );
     assert_completes(
         &home,
@@ -479,8 +481,10 @@ fn completion_works_through_kubectl() {
 /// Completes a line in bash with kubectl's completion loaded, and prints the candidates.
 const TAB: &str = r#"
 kubectl completion bash > kubectl.bash && source kubectl.bash
-# A replacement for the function of the package bash-completion. Like the original with -n =:, it splits only at blanks.
-_get_comp_words_by_ref() { words=("${COMP_WORDS[@]}") cword=$COMP_CWORD cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]}; }
+# A replacement for the function of the package bash-completion.
+# Like the original with -n =:, it splits only at blanks.
+_get_comp_words_by_ref() { words=("${COMP_WORDS[@]}") cword=$COMP_CWORD \
+  cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]}; }
 __ltrim_colon_completions() { :; }
 BASH_COMP_DEBUG_FILE=log
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)) COMP_LINE="$*" COMP_TYPE=9 COMP_KEY=9

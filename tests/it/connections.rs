@@ -173,7 +173,8 @@ fn a_server_that_does_not_respond_is_reported_after_the_request_timeout() {
 fn http_errors() {
     let status = |code: u16, message: &str| {
         let body = format!(
-            r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","message":"{message}","code":{code}}}"#
+            r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","message":"{message}",
+              "code":{code}}}"#
         );
         Reply::Response(code, "application/json", body)
     };
@@ -202,13 +203,25 @@ fn http_errors() {
     error: the server at SERVER returned 429 for "list statefulsets": too many requests
     hint: the API server or its backend may be unhealthy: check `kubectl get --raw '/readyz?verbose'`
     "#);
-    assert_snapshot!(status_with_reply(Reply::Response(404, "text/plain", "404 page not found".to_owned())).screen(), @r#"
+    let screen = status_with_reply(Reply::Response(
+        404,
+        "text/plain",
+        "404 page not found".to_owned(),
+    ))
+    .screen();
+    assert_snapshot!(screen, @r#"
     exit code 7
     --- stderr
     error: the server at SERVER does not support "list statefulsets" (404)
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(status_with_reply(Reply::Response(503, "text/html", "<html>busy</html>".to_owned())).screen(), @r#"
+    let screen = status_with_reply(Reply::Response(
+        503,
+        "text/html",
+        "<html>busy</html>".to_owned(),
+    ))
+    .screen();
+    assert_snapshot!(screen, @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned 503 for "list statefulsets": Service Unavailable
@@ -225,7 +238,8 @@ fn responses_that_are_not_from_an_api_server() {
     error: the server at SERVER returned no valid response for "list statefulsets": a web page
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(status_with_reply(Reply::Response(302, "text/html", String::new())).screen(), @r#"
+    let screen = status_with_reply(Reply::Response(302, "text/html", String::new())).screen();
+    assert_snapshot!(screen, @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned a redirect for "list statefulsets" (302 Found)
@@ -261,7 +275,9 @@ fn responses_that_are_not_from_an_api_server() {
     error: the server at SERVER returned no valid response for "list statefulsets": the response is not from a Kubernetes API server (no protobuf envelope)
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(status_with_reply(Reply::Bytes(b"\x16\x03\x01\x02garbage\x1b[31m\r\n\r\n")).screen(), @"
+    let screen =
+        status_with_reply(Reply::Bytes(b"\x16\x03\x01\x02garbage\x1b[31m\r\n\r\n")).screen();
+    assert_snapshot!(screen, @"
     exit code 7
     --- stderr
     error: the server at SERVER cannot be reached: invalid HTTP version parsed
@@ -377,7 +393,11 @@ fn failing_credential_plugins() {
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (exit status: 3)
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(output_of(Some("echo hunter2; echo session expired >&2; exit 3"), ", interactiveMode: Never"), @"
+    let screen = output_of(
+        Some("echo hunter2; echo session expired >&2; exit 3"),
+        ", interactiveMode: Never",
+    );
+    assert_snapshot!(screen, @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (exit status: 3): session expired
@@ -396,7 +416,11 @@ fn failing_credential_plugins() {
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` did not return valid credentials
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(output_of(Some("echo '{\"kind\":\"ExecCredential\",\"token\":\"hunter2\"}'"), ""), @"
+    let screen = output_of(
+        Some("echo '{\"kind\":\"ExecCredential\",\"token\":\"hunter2\"}'"),
+        "",
+    );
+    assert_snapshot!(screen, @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` did not return valid credentials
@@ -467,15 +491,19 @@ fn proxies_are_selected_as_by_kubectl() {
 fn hanging(pods: usize) -> Server {
     let pod = |ordinal: usize| {
         format!(
-            r#"{{"metadata":{{"name":"db-{ordinal}","namespace":"shop","uid":"p{ordinal}","ownerReferences":[{{"apiVersion":"apps/v1",
-            "kind":"StatefulSet","name":"db","uid":"u","controller":true}}]}},"spec":{{"containers":[{{"name":"pg",
-            "image":"postgres:17"}}]}},"status":{{"phase":"Running","containerStatuses":[{{"name":"pg","ready":true,
+            r#"{{"metadata":{{"name":"db-{ordinal}","namespace":"shop","uid":"p{ordinal}",
+              "ownerReferences":[{{"apiVersion":"apps/v1",
+            "kind":"StatefulSet","name":"db","uid":"u","controller":true}}]}},
+              "spec":{{"containers":[{{"name":"pg",
+            "image":"postgres:17"}}]}},"status":{{"phase":"Running",
+              "containerStatuses":[{{"name":"pg","ready":true,
             "state":{{"running":{{}}}}}}]}}}}"#
         )
     };
     let pods = list(&(0..pods).map(pod).collect::<Vec<_>>().join(","));
     let set = list(
-        r#"{"metadata":{"name":"db","namespace":"shop","uid":"u"},"spec":{"replicas":1,"template":{"spec":{"containers":[
+        r#"{"metadata":{"name":"db","namespace":"shop","uid":"u"},"spec":{"replicas":1,
+          "template":{"spec":{"containers":[
         {"name":"pg","image":"postgres:17"}]}}}}"#,
     );
     Server::start(

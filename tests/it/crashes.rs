@@ -73,7 +73,9 @@ pub(crate) async fn run_process(
     tokio::select! {
         biased;
         () = cluster.died() => End::Died,
-        ended = execute(&approved, &run, cluster, &mut journal, &options) => ended.map_or_else(End::Stopped, |()| End::Done),
+        ended = execute(&approved, &run, cluster, &mut journal, &options) => {
+            ended.map_or_else(End::Stopped, |()| End::Done)
+        }
     }
 }
 

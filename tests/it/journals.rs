@@ -9,11 +9,19 @@ const MAPS: &str = "/api/v1/namespaces/shop/configmaps?";
 
 /// The `ConfigMap` with the journal of a run.
 fn map(set: &str, id: &str) -> String {
-    let plan = format!(
-        r#"{{"format":{FORMAT},"id":"{id}","madeAt":"2026-01-01T00:00:00Z","goal":{{"scaleDown":{{"from":3,"to":2}}}},"#
-    ) + &format!(
-        r#""workload":{{"namespace":"shop","name":"{set}","uid":"u-{set}"}},"engine":"generic","container":null,"#
-    ) + r#""maxLagBytes":0,"notes":[],"phases":[]}"#;
+    let plan = serde_json::json!({
+        "format": FORMAT,
+        "id": id,
+        "madeAt": "2026-01-01T00:00:00Z",
+        "goal": {"scaleDown": {"from": 3, "to": 2}},
+        "workload": {"namespace": "shop", "name": set, "uid": format!("u-{set}")},
+        "engine": "generic",
+        "container": null,
+        "maxLagBytes": 0,
+        "notes": [],
+        "phases": [],
+    })
+    .to_string();
     let entry = r#"{"at":"2026-01-01T00:00:00Z","author":"me@here pid 1","event":"finished"}"#;
     let data = serde_json::json!({"plan": plan, "entries": format!("{entry}\n")});
     let labels = serde_json::json!({"kubectl-stateful.io/set-uid": format!("u-{set}")});
@@ -81,7 +89,10 @@ fn all_runs_of_a_namespace_are_listed_with_a_fixed_number_of_requests() {
 #[test]
 fn unreadable_journals_in_the_cluster_are_a_warning_with_local_journals_and_otherwise_an_error() {
     let server = Server::start(only_statefulsets);
-    insta::assert_snapshot!(Home::at(&server.url()).run(&["history", "--journal", "local"]).screen(), @"
+    let screen = Home::at(&server.url())
+        .run(&["history", "--journal", "local"])
+        .screen();
+    insta::assert_snapshot!(screen, @"
     exit code 0
     --- stderr
     warning: only the journals on this machine were read: forbidden: list configmaps

@@ -72,7 +72,8 @@ fn several_statefulsets_through_a_pipe() {
         .iter()
         .map(Line::of)
         .collect();
-    insta::assert_snapshot!(list::render(&lines, Namespaces::Shown, Layout::default(), &Screen::PLAIN), @"
+    let screen = list::render(&lines, Namespaces::Shown, Layout::default(), &Screen::PLAIN);
+    insta::assert_snapshot!(screen, @"
     NAMESPACE   NAME   READY   PRIMARY   LAG    PVCS   ORPHANED   SAFE   FINDINGS
     shop        db     3/3     db-0      18Mi   3/3    -          2/3    -
     shop        db     2/3     NONE      2Mi    3/3    1          none   1 critical: NO PRIMARY; node/node-1 has been NotReady for 5m
@@ -118,7 +119,11 @@ fn list_of(names: &[(&str, &str)], unicode: bool) -> String {
 fn long_names_lose_their_middle() {
     let namespace = "customer-analytics-platform-production-europe-west-frankfurt-01";
     let name = "customer-analytics-warehouse-postgresql-high-availability-main1";
-    insta::assert_snapshot!(list_of(&[(namespace, name), (namespace, "db"), ("shop", name)], true), @"
+    let screen = list_of(
+        &[(namespace, name), (namespace, "db"), ("shop", name)],
+        true,
+    );
+    insta::assert_snapshot!(screen, @"
     NAMESPACE     NAME                                             READY  FINDINGS
     custom…rt-01  customer-analytics-ware…high-availability-main1  2/3    1 critical
     custom…rt-01  db                                               3/3    -

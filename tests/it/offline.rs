@@ -8,9 +8,13 @@ use insta::assert_snapshot;
 
 use crate::support::program::{Home, PROGRAM, require_program};
 
-const SET: &str = r#"{"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"db","namespace":"shop","uid":"u1"},
+const SET: &str = concat!(
+    r#"{"apiVersion":"apps/v1","kind":"StatefulSet","#,
+    r#""metadata":{"name":"db","namespace":"shop","uid":"u1"},
  "spec":{"replicas":1,"serviceName":"db","selector":{"matchLabels":{"app":"db"}},
-  "template":{"metadata":{"labels":{"app":"db"}},"spec":{"containers":[{"name":"c","image":"busybox"}]}}}}"#;
+  "template":{"metadata":{"labels":{"app":"db"}},"#,
+    r#""spec":{"containers":[{"name":"c","image":"busybox"}]}}}}"#
+);
 
 fn list(items: &[&str]) -> String {
     format!(
@@ -346,7 +350,10 @@ fn every_output_format_of_kubectl_is_read() {
     );
     assert_eq!(from(format!("\u{feff}{}", list(&[SET]))), shown);
     assert_eq!(from(format!("  \n\t{SET}\n\n")), shown);
-    let typed = r#"{"kind":"StatefulSetList","apiVersion":"apps/v1","items":[{"metadata":{"name":"db","namespace":"shop"}}]}"#;
+    let typed = concat!(
+        r#"{"kind":"StatefulSetList","apiVersion":"apps/v1","items":[{"metadata":{"name":"db","#,
+        r#""namespace":"shop"}}]}"#
+    );
     assert_eq!(from(typed), shown);
     let utf16: Vec<u8> = [0xff, 0xfe]
         .into_iter()

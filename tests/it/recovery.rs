@@ -382,7 +382,10 @@ async fn sweep(
                     (_, Err(_)) => !run.is_unfinished() && summary == goal,
                 };
                 // Once controllers have reacted, `resume` may only stop where it advises an undo.
-                let stopped = matches!((acts, &results[0]), ([Act::Wait], (Recovery::Resume, Err(why))) if !why.contains("`undo`"));
+                let stopped = matches!(
+                    (acts, &results[0]),
+                    ([Act::Wait], (Recovery::Resume, Err(why))) if !why.contains("`undo`")
+                );
                 let unexpected =
                     (is_undisturbed && !is_expected || stopped).then_some("unexpected end");
                 if let Some(problem) = world.writer.violation.or(unexpected) {

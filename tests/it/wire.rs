@@ -271,15 +271,20 @@ fn with_a_node_down(request: &RecordedRequest) -> Answer {
         r#"{"apiVersion":"apps/v1","kind":"StatefulSet","name":"db","uid":"s","controller":true}"#;
     let pod = |name: &str, node: &str| {
         format!(
-            r#"{{"metadata":{{"name":"{name}","namespace":"shop","ownerReferences":[{owner}]}},"spec":{{"nodeName":"{node}"}}}}"#
+            r#"{{"metadata":{{"name":"{name}","namespace":"shop","ownerReferences":[{owner}]}},
+              "spec":{{"nodeName":"{node}"}}}}"#
         )
     };
     let node = |name: &str, ready: &str| {
         format!(
-            r#"{{"metadata":{{"name":"{name}"}},"status":{{"conditions":[{{"type":"Ready","status":"{ready}"}}]}}}}"#
+            r#"{{"metadata":{{"name":"{name}"}},"status":{{"conditions":[{{"type":"Ready",
+              "status":"{ready}"}}]}}}}"#
         )
     };
-    let lease = r#"{"metadata":{"name":"node-3","namespace":"kube-node-lease"},"spec":{"renewTime":"2026-11-21T09:30:15.123456Z"}}"#;
+    let lease = concat!(
+        r#"{"metadata":{"name":"node-3","namespace":"kube-node-lease"},"#,
+        r#""spec":{"renewTime":"2026-11-21T09:30:15.123456Z"}}"#
+    );
     let agent = r#"{"metadata":{"name":"agent","namespace":"web"},"spec":{"nodeName":"node-3",
         "tolerations":[{"key":"gpu","operator":"Exists","effect":"NoExecute"}]}}"#;
     let items = match request.path.as_str() {

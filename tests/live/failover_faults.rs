@@ -29,8 +29,7 @@ const PARTITION: &str = "nft 'table ip partition { chain in { type filter hook p
     -300; iifname eth0 drop; }; }'";
 
 #[test]
-fn a_partitioned_primary_is_replaced_only_on_confirmation_and_never_gets_the_clients_of_the_service()
- {
+fn a_partitioned_primary_is_replaced_only_on_confirmation_and_never_gets_clients_again() {
     let namespace = Namespace::new("failover-partition");
     let report = start_from(
         &namespace,

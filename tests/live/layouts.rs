@@ -230,7 +230,8 @@ fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
     );
     db.sh("db-1", write);
     assert_eq!(db.assert_healthy("a switchover"), "db-2");
-    db.sh("db-2", r#"[ "$(psql -U postgres -d repmgr -Atc 'SELECT DISTINCT priority FROM repmgr.nodes')" = 100 ]"#);
+    let priorities = "psql -U postgres -d repmgr -Atc 'SELECT DISTINCT priority FROM repmgr.nodes'";
+    db.sh("db-2", &format!(r#"[ "$({priorities})" = 100 ]"#));
     db.run("restart db");
     db.sh("db-1", write);
     assert_ne!(db.assert_healthy("a restart"), "db-2");

@@ -207,9 +207,11 @@ kind: ValidatingAdmissionPolicy
 metadata: {{name: {name}}}
 spec:
   matchConstraints:
-    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [UPDATE], resources: [persistentvolumes]}}]
+    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [UPDATE], \
+      resources: [persistentvolumes]}}]
   validations:
-    - expression: object.spec.persistentVolumeReclaimPolicy == oldObject.spec.persistentVolumeReclaimPolicy
+    - expression: object.spec.persistentVolumeReclaimPolicy == \
+      oldObject.spec.persistentVolumeReclaimPolicy
       message: volumes are the storage team's
 ---
 apiVersion: admissionregistration.k8s.io/v1

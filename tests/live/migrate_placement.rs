@@ -30,8 +30,10 @@ kind: ValidatingAdmissionPolicy
 metadata: {{name: {name}}}
 spec:
   matchConstraints:
-    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [DELETE], resources: [persistentvolumeclaims]}}]
-  validations: [{{expression: \"oldObject.metadata.name != 'logs-web-0'\", message: this PVC is protected}}]
+    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [DELETE], \
+      resources: [persistentvolumeclaims]}}]
+  validations: [{{expression: \"oldObject.metadata.name != 'logs-web-0'\", message: this PVC is \
+    protected}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -144,7 +146,8 @@ metadata: {{name: greedy}}
 spec:
   terminationGracePeriodSeconds: 0
   nodeSelector: {{kubernetes.io/hostname: {target}}}
-  containers: [{{name: main, image: 'docker.io/library/busybox:1', imagePullPolicy: Never, command: [sleep, '999'], {port}}}]
+  containers: [{{name: main, image: 'docker.io/library/busybox:1', imagePullPolicy: Never, \
+    command: [sleep, '999'], {port}}}]
 "
     ));
     assert_eq!(begun.end().code, 0);
@@ -188,7 +191,8 @@ spec:
   persistentVolumeReclaimPolicy: Retain
   storageClassName: disks
   local: {{path: /var/lib/disks/{name}}}
-  nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{{key: kubernetes.io/hostname, operator: In, values: [{}]}}]}}]}}}}
+  nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{{key: \
+    kubernetes.io/hostname, operator: In, values: [{}]}}]}}]}}}}
 ",
             node.name
         ));

@@ -27,12 +27,14 @@ spec:
     spec:
       terminationGracePeriodSeconds: 5
       securityContext:
-        {runAsNonRoot: true, runAsUser: 1234, runAsGroup: 1234, fsGroup: 1234, seccompProfile: {type: RuntimeDefault}}
+        {runAsNonRoot: true, runAsUser: 1234, runAsGroup: 1234, fsGroup: 1234, \
+          seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: main
           image: docker.io/library/busybox:1
           imagePullPolicy: Never
-          command: [sh, -c, 'trap exit TERM; while true; do date >>/data/dates; usleep 300000; done']
+          command: [sh, -c, 'trap exit TERM; while true; do date >>/data/dates; usleep 300000; \
+            done']
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: data, mountPath: /data}, {name: logs, mountPath: /logs}]
   volumeClaimTemplates:

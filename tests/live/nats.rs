@@ -5,7 +5,8 @@ use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, finding, proves, row, rows, short, workload};
 
 /// Sends a request to a server as a client without a name, and prints the response.
-const REQUEST: &str = r#"{ printf 'CONNECT {}\r\nSUB answer 1\r\nPUB %s answer %s\r\n%s\r\n' "$1" "${#2}" "$2"; sleep 1; } |
+const REQUEST: &str = r#"{ printf 'CONNECT {}\r\nSUB answer 1\r\nPUB %s answer %s\r\n%s\r\n' "$1" \
+  "${#2}" "$2"; sleep 1; } |
     nc 127.0.0.1 4222 | grep -m 1 '^{'"#;
 
 /// Whether this number of servers is up and each of them is safe to stop.
@@ -36,7 +37,8 @@ fn request(namespace: &Namespace, subject: &str, text: &str) -> String {
 #[track_caller]
 fn set(namespace: &Namespace, verb: &str, stream: &str, more: &str) {
     let settings = format!(
-        r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","retention":"limits",{more}}}"#
+        r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","retention":"limits",
+          {more}}}"#
     );
     let set = request(
         namespace,

@@ -325,7 +325,8 @@ fn a_sidecar_disconnects_its_clients_from_the_old_primary() {
         args:
         - |
           if [ $HOSTNAME = db-0 ]; then name=postgres; else name='*'; fi
-          sed "s/postgres = host=db-rw/$name = host=127.0.0.1/" /etc/pgbouncer/pgbouncer.ini >/tmp/pgbouncer.ini
+          sed "s/postgres = host=db-rw/$name = host=127.0.0.1/" /etc/pgbouncer/pgbouncer.ini \
+            >/tmp/pgbouncer.ini
           exec pgbouncer /tmp/pgbouncer.ini
         volumeMounts: [{name: pool, mountPath: /etc/pgbouncer}]
       volumes:

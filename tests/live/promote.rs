@@ -38,14 +38,26 @@ impl Writer {
     /// The same with an existing table, and with direct connections only to these ordinals.
     pub(crate) fn begin_through(namespace: &Namespace, pod: &str, ordinals: &str) -> Self {
         let script = r#"
-            export PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=2 PGOPTIONS='-c statement_timeout=3000'
+            export PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=2 \
+              PGOPTIONS='-c statement_timeout=3000'
             # A pod that moved to another node with its network does not close its connections.
-            timeouts='tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1 keepalives_count=3'
+            timeouts='tcp_user_timeout=3000 keepalives_idle=1'
+            timeouts="$timeouts keepalives_interval=1 keepalives_count=3"
             # Ends with the standard input. The last digit of a number identifies its connection.
             pause() { read -rt "$1"; [ $? -gt 128 ]; }
-            statements() { while pause 0.1; do echo "INSERT INTO written VALUES (${EPOCHREALTIME/./}$1, '$2') RETURNING n;" || return; done; }
+            statements() {
+              while pause 0.1; do
+                id=${EPOCHREALTIME/./}$1
+                echo "INSERT INTO written VALUES ($id, '$2') RETURNING n;" || return
+              done
+            }
             # Connections stay open: a new one for each write would use half a core.
-            write() { while pause 0.3; do statements "$@" | psql -XAtq "host=$2 user=postgres dbname=postgres $timeouts" $3 2>/dev/null; done; }
+            write() {
+              while pause 0.3; do
+                statements "$@" |
+                  psql -XAtq "host=$2 user=postgres dbname=postgres $timeouts" $3 2>/dev/null
+              done
+            }
             for ordinal in $0; do write $ordinal db-$ordinal.db <&0 & done
             write 3 db-rw --set=ON_ERROR_STOP=1"#;
         let mut child = command("kubectl")

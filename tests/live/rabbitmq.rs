@@ -154,7 +154,8 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
     // The table of the delayed message plugin, which is no part of RabbitMQ.
     let delay = r#"register(delayed, spawn(fun() ->
-        ets:insert(ets:new(list_to_atom("rabbit_delayed_message" ++ atom_to_list(node())), [named_table]), {1}), receive _ -> ok end end))."#;
+        ets:insert(ets:new(list_to_atom("rabbit_delayed_message" ++ atom_to_list(node())),
+          [named_table]), {1}), receive _ -> ok end end))."#;
     in_pod(namespace, "mq-2", &["rabbitmqctl", "eval", delay]);
     namespace.refuses(
         &DOWN,

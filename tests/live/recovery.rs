@@ -52,12 +52,19 @@ const MONGODB: System = System {
     client: &[
         "sh",
         "-c",
-        r#"$(command -v mongosh || command -v mongo) --quiet -u root -p not-a-secret admin --eval "$0""#,
+        concat!(
+            "$(command -v mongosh || command -v mongo) --quiet -u root -p not-a-secret admin ",
+            r#"--eval "$0""#
+        ),
     ],
     setup: "true",
-    write: r#"var reply = db.getSiblingDB("shop").runCommand({insert: "kept", documents: [{n: $n}], writeConcern: {w: "majority"}});
+    write: r#"var reply = db.getSiblingDB("shop").runCommand({insert: "kept",
+      documents: [{n: $n}], writeConcern: {w: "majority"}});
         quit(reply.n === 1 && !reply.writeConcernError ? 0 : 1)"#,
-    read: r#"db.getMongo().setReadPref("nearest"); print(db.getSiblingDB("shop").kept.distinct("n").join("\n"))"#,
+    read: concat!(
+        r#"db.getMongo().setReadPref("nearest"); "#,
+        r#"print(db.getSiblingDB("shop").kept.distinct("n").join("\n"))"#
+    ),
     rebuild_flags: "",
 };
 

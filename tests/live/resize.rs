@@ -148,7 +148,8 @@ kind: ValidatingAdmissionPolicy
 metadata: {name: resize}
 spec:
   matchConstraints:
-    resourceRules: [{apiGroups: [apps], apiVersions: [v1], operations: [CREATE], resources: [statefulsets]}]
+    resourceRules: [{apiGroups: [apps], apiVersions: [v1], operations: [CREATE], \
+      resources: [statefulsets]}]
   validations: [{expression: request.dryRun || object.spec.updateStrategy.type != 'OnDelete'}]
 ---
 apiVersion: admissionregistration.k8s.io/v1

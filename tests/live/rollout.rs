@@ -8,7 +8,10 @@ use crate::support::{
 /// This image does not exist, and is never pulled.
 const BROKEN_IMAGE: &str = r#"{"image":"docker.io/library/busybox:no-such-tag"}"#;
 const BROKEN_PROBE: &str = r#"{"readinessProbe":{"exec":{"command":["false"]},"periodSeconds":1}}"#;
-const CORRECTED: &str = r#"{"image":"docker.io/library/busybox:1","readinessProbe":null,"env":[{"name":"PASSWORD","value":"hidden"}]}"#;
+const CORRECTED: &str = concat!(
+    r#"{"image":"docker.io/library/busybox:1","readinessProbe":null,"env":[{"name":"PASSWORD","#,
+    r#""value":"hidden"}]}"#
+);
 
 const ROLLOUT: [&str; 5] = ["rollout", "q", "--allow", "unknown-role", "--yes"];
 

@@ -55,7 +55,8 @@ fn a_member_that_is_still_starting_fails_the_check() {
 /// Gives each volume a node affinity with this label, whose value depends on the ordinal.
 fn pin_volumes(scene: &Scene, key: &str, value: impl Fn(usize) -> String) {
     for ordinal in 0..3 {
-        let volume = scene.object(&format!("persistentvolumeclaims/data-db-{ordinal}"))["spec"]["volumeName"].clone();
+        let claim = scene.object(&format!("persistentvolumeclaims/data-db-{ordinal}"));
+        let volume = claim["spec"]["volumeName"].clone();
         let term = json!({
             "matchExpressions": [{"key": key, "operator": "In", "values": [value(ordinal)]}],
         });

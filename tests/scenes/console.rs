@@ -8,7 +8,10 @@ use crate::scene::Scene;
 
 /// Runs `exec` with a kubectl that prints its arguments, and exits with 3.
 fn exec(scene: &Scene, arguments: &str) -> Output {
-    let fake = r#"mkdir -p fake; printf '#!/bin/sh\nprintf "%%s " "$@"; exit 3' >fake/kubectl; chmod +x fake/*"#;
+    let fake = concat!(
+        r#"mkdir -p fake; printf '#!/bin/sh\nprintf "%%s " "$@"; exit 3' >fake/kubectl; "#,
+        "chmod +x fake/*"
+    );
     scene.shell(&format!(
         "{fake}; PATH=$PWD/fake:$PATH kubectl-stateful exec -n shop {arguments}"
     ))

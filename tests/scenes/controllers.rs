@@ -236,13 +236,14 @@ impl Cluster {
                 && (set["spec"]["minReadySeconds"].is_null()
                     || pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"])
         };
+        let current = &set["status"]["currentRevision"];
         let status = json!({
             "observedGeneration": set["metadata"]["generation"],
             "replicas": pods.len(),
             "readyReplicas": count(&is_ready),
             "availableReplicas": count(&is_available),
             "updateRevision": revision,
-            "currentReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"]),
+            "currentReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == *current),
             "updatedReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == *revision),
         });
         self.change(

@@ -29,9 +29,8 @@ fn a_failover_asks_for_the_node_from_which_the_primary_was_force_deleted() {
     let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));
     set_not_ready(&scene, "node-4");
-    let source = json!({
-        "persistentVolumeName": scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"],
-    });
+    let claim = scene.object("persistentvolumeclaims/data-db-0");
+    let source = json!({"persistentVolumeName": claim["spec"]["volumeName"]});
     let spec = json!({"attacher": "disk.example.com", "nodeName": "node-4", "source": source});
     scene.add(
         "volumeattachments",

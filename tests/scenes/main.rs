@@ -6,10 +6,10 @@
 //! request that is not supported fails the test.
 //!
 //! ```text
-//! let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);                  // a StatefulSet with 4 ready pods
+//! let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);                  // with 4 ready pods
 //! scene.exec(|_cluster, call| match call.args()[..] {                // commands in its containers
 //!     ["rabbitmq"] => prints(sections([("status", STATUS), ("node", "rabbit@mq-0.mq")])),
-//!     _ => None,                                                      // unexpected: fails the test
+//!     _ => None,                                                      // fails the test
 //! });
 //! scene.patch("statefulsets/mq", json!({"spec": {"replicas": 5}}));   // as `kubectl patch`
 //! let output = scene.run(&["scale-down", "mq", "--by", "1", "--yes"]).expect_exit(0);

@@ -669,8 +669,7 @@ fn pvc_that_has_lost_its_new_volume_is_bound_again() {
 
 /// Row 59.
 #[test]
-fn resume_continues_the_migration_if_the_member_has_started_on_the_target_since_its_undo_was_interrupted()
- {
+fn resume_migrates_if_the_member_has_started_on_the_target_since_an_interrupted_undo() {
     let scene = scene();
     scene.kill_when(&MIGRATE, is_swapped);
     scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));

@@ -22,8 +22,8 @@ fn elements(list: &Value) -> impl Iterator<Item = &Value> {
 
 /// The node of a local PV.
 fn node_of(volume: &Value) -> &Value {
-    &volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"][0]["matchExpressions"][0]["values"]
-        [0]
+    let terms = &volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"];
+    &terms[0]["matchExpressions"][0]["values"][0]
 }
 
 /// A local PV on a node.
@@ -162,8 +162,8 @@ impl Cluster {
         let is_tolerated = |taint: &Value| {
             elements(&pod["spec"]["tolerations"]).any(|one| one["key"] == taint["key"])
         };
-        let terms = &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
-            ["nodeSelectorTerms"];
+        let required = "requiredDuringSchedulingIgnoredDuringExecution";
+        let terms = &pod["spec"]["affinity"]["nodeAffinity"][required]["nodeSelectorTerms"];
         let pinned = &terms[0]["matchFields"][0]["values"][0];
         let needs_cpu = |pod: &Value| {
             elements(&pod["spec"]["containers"])
@@ -184,11 +184,16 @@ impl Cluster {
             }
             None => false,
         };
+        let repels_pod = |other: &Value| {
+            let selector =
+                &other["spec"]["affinity"]["podAntiAffinity"][required][0]["labelSelector"];
+            selector["matchLabels"]["statefulset.kubernetes.io/pod-name"] == name_of(pod)
+        };
         node["status"]["conditions"][0]["status"] == "True"
             && node["spec"]["unschedulable"] != true
             && elements(&node["spec"]["taints"]).all(is_tolerated)
-            && self.all("pods").iter().all(|other| other["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0]["labelSelector"]["matchLabels"]["statefulset.kubernetes.io/pod-name"] != name_of(pod))
-&& (pinned.is_null() || pinned == name)
+            && !self.all("pods").into_iter().any(repels_pod)
+            && (pinned.is_null() || pinned == name)
             && !(needs_cpu(pod) && is_full)
             && pvcs_of(pod).all(can_mount)
     }
@@ -279,7 +284,8 @@ impl Cluster {
         let status = json!({
             "phase": "Running",
             "podIP": "10.0.0.9",
-            "containerStatuses": elements(&pod["spec"]["containers"]).map(running).collect::<Vec<_>>(),
+            "containerStatuses":
+                elements(&pod["spec"]["containers"]).map(running).collect::<Vec<_>>(),
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
         });
         self.change(&format!("pods/{}", name_of(pod)), json!({"status": status}));

@@ -236,7 +236,11 @@ fn a_secret_is_not_sent_to_a_helper_pod_that_another_step_has_started() {
             "container": "postgres",
             "description": "",
             "operation": {"name": "postgres.rejoin", "arguments": ["/data", "db-0", "5432", ""]},
-            "input": command(&object_ref(&scene, "pods/db-0"), "postgres.conninfo", &["db-0", "5432", "db-1"])["command"],
+            "input": command(
+                &object_ref(&scene, "pods/db-0"),
+                "postgres.conninfo",
+                &["db-0", "5432", "db-1"],
+            )["command"],
         },
     });
     forge(&scene, &helper, |_| ());

@@ -110,7 +110,8 @@ impl Cluster {
                 }
                 (_, pod) => {
                     json!({
-                        "conditions": condition("FileSystemResizePending", pod.unwrap_or(json!(""))),
+                        "conditions":
+                            condition("FileSystemResizePending", pod.unwrap_or(json!(""))),
                     })
                 }
             };

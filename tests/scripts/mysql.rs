@@ -15,16 +15,21 @@ const MYSQL: Fixture = Fixture {
     environment: &[PATH, "LANG=C.UTF-8", "MYSQL_ROOT_PASSWORD=root's password"],
     path: "/var/lib/mysql",
     command: r#"
-        exec docker-entrypoint.sh mysqld --server-id=$((100 + ${HOSTNAME#*-})) --report-host="$HOSTNAME.my" --gtid-mode=ON \
-          --enforce-gtid-consistency=ON --mysqlx=0 --replica-net-timeout=4 --innodb-buffer-pool-size=32M --innodb-redo-log-capacity=16M --relay-log=relay"#,
+        exec docker-entrypoint.sh mysqld --server-id=$((100 + ${HOSTNAME#*-})) \
+          --report-host="$HOSTNAME.my" --gtid-mode=ON \
+          --enforce-gtid-consistency=ON --mysqlx=0 --replica-net-timeout=4 \
+          --innodb-buffer-pool-size=32M --innodb-redo-log-capacity=16M --relay-log=relay"#,
     initialise: r#"
         export MYSQL_PWD=$MYSQL_ROOT_PASSWORD
         until mysql -u root -h 127.0.0.1 -e 'SELECT 1'; do sleep 0.1; done
         if [ "$HOSTNAME" = my-0 ]; then
-          mysql -u root -e "CREATE USER replicator@'%' IDENTIFIED BY 'it''s a password'; GRANT REPLICATION SLAVE ON *.* TO replicator@'%'"
+          mysql -u root -e "CREATE USER replicator@'%' IDENTIFIED BY 'it''s a password'; \
+            GRANT REPLICATION SLAVE ON *.* TO replicator@'%'"
         else
-          mysql -u root -e "SET PERSIST super_read_only = ON; CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'my-0.my', SOURCE_USER = 'replicator',
-            SOURCE_PASSWORD = 'it''s a password', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1, SOURCE_CONNECT_RETRY = 1,
+          mysql -u root -e "SET PERSIST super_read_only = ON; CHANGE REPLICATION SOURCE TO \
+            SOURCE_HOST = 'my-0.my', SOURCE_USER = 'replicator',
+            SOURCE_PASSWORD = 'it''s a password', SOURCE_AUTO_POSITION = 1,
+            GET_SOURCE_PUBLIC_KEY = 1, SOURCE_CONNECT_RETRY = 1,
             SOURCE_RETRY_COUNT = 1000000, SOURCE_HEARTBEAT_PERIOD = 2; START REPLICA"
         fi"#,
     programs: "mysql mysqlbinlog",
@@ -44,16 +49,21 @@ const MARIADB: Fixture = Fixture {
     // A replica starts read-only: RESET SLAVE ALL deletes the file.
     command: r#"
         if [ -s /var/lib/mysql/master.info ]; then set -- --read-only; fi
-        exec docker-entrypoint.sh mariadbd --server-id=$((100 + ${HOSTNAME#*-})) --report-host="$HOSTNAME.maria" --log-bin=binlog \
-          --binlog-format=ROW --log-slave-updates --gtid-strict-mode=ON --relay-log=relay --slave-net-timeout=4 --innodb-buffer-pool-size=32M "$@""#,
+        exec docker-entrypoint.sh mariadbd --server-id=$((100 + ${HOSTNAME#*-})) \
+          --report-host="$HOSTNAME.maria" --log-bin=binlog \
+          --binlog-format=ROW --log-slave-updates --gtid-strict-mode=ON --relay-log=relay \
+          --slave-net-timeout=4 --innodb-buffer-pool-size=32M "$@""#,
     initialise: r#"
         export MYSQL_PWD=$MARIADB_ROOT_PASSWORD
         until mariadb -u root -h 127.0.0.1 -e 'SELECT 1'; do sleep 0.1; done
         if [ "$HOSTNAME" = maria-0 ]; then
-          mariadb -u root -e "CREATE USER replicator@'%' IDENTIFIED BY 'it''s a password'; GRANT REPLICATION SLAVE ON *.* TO replicator@'%'"
+          mariadb -u root -e "CREATE USER replicator@'%' IDENTIFIED BY 'it''s a password'; \
+            GRANT REPLICATION SLAVE ON *.* TO replicator@'%'"
         else
-          mariadb -u root -e "SET GLOBAL read_only = ON; CHANGE MASTER TO MASTER_HOST = 'maria-0.maria', MASTER_USER = 'replicator',
-            MASTER_PASSWORD = 'it''s a password', MASTER_USE_GTID = slave_pos, MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2;
+          mariadb -u root -e "SET GLOBAL read_only = ON; CHANGE MASTER TO MASTER_HOST = \
+            'maria-0.maria', MASTER_USER = 'replicator',
+            MASTER_PASSWORD = 'it''s a password', MASTER_USE_GTID = slave_pos, \
+              MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 2;
             START SLAVE"
         fi"#,
     programs: "mariadb mariadb-binlog",

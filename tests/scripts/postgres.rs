@@ -26,18 +26,23 @@ const POSTGRES: Fixture = Fixture {
     command: r#"
         if [ ! -e "$PGDATA" ] && [ "$HOSTNAME" != db-0 ]; then
           export PGPASSWORD=replicator
-          pg_basebackup -d "host=db-0.db user=replicator application_name=$HOSTNAME" -D "$PGDATA" -R -X stream -c fast -S "db_${HOSTNAME#*-}" ||
+          pg_basebackup -d "host=db-0.db user=replicator application_name=$HOSTNAME" -D "$PGDATA" \
+            -R -X stream -c fast -S "db_${HOSTNAME#*-}" ||
             { rm -rf "$PGDATA"; exit; }
         fi
-        exec docker-entrypoint.sh postgres -c shared_buffers=16MB -c wal_log_hints=on -c max_wal_size=256MB -c wal_keep_size=64MB \
-          -c wal_receiver_timeout=2s -c wal_sender_timeout=2s -c wal_retrieve_retry_interval=200ms"#,
+        exec docker-entrypoint.sh postgres -c shared_buffers=16MB -c wal_log_hints=on \
+          -c max_wal_size=256MB -c wal_keep_size=64MB \
+          -c wal_receiver_timeout=2s -c wal_sender_timeout=2s \
+          -c wal_retrieve_retry_interval=200ms"#,
     initialise: r#"
         export PGPASSWORD=$POSTGRES_PASSWORD
         until psql -U postgres -h 127.0.0.1 -c 'SELECT 1'; do sleep 0.1; done
         if [ "$HOSTNAME" = db-0 ]; then
           echo 'host replication replicator all scram-sha-256' >>"$PGDATA/pg_hba.conf"
-          psql -U postgres -c "CREATE ROLE replicator REPLICATION LOGIN PASSWORD 'replicator'" -c 'SELECT pg_reload_conf()' \
-            -c "SELECT pg_create_physical_replication_slot(name, true) FROM (VALUES ('db_1'), ('db_2')) AS slot (name)"
+          psql -U postgres -c "CREATE ROLE replicator REPLICATION LOGIN PASSWORD 'replicator'" \
+            -c 'SELECT pg_reload_conf()' \
+            -c "SELECT pg_create_physical_replication_slot(name, true) FROM (VALUES ('db_1'), \
+              ('db_2')) AS slot (name)"
         fi"#,
     programs: "psql pg_basebackup pg_controldata pg_rewind pg_waldump postgres",
     stop: "INT",
@@ -489,10 +494,14 @@ fn rejoin_has_no_password_on_a_command_line() {
         "psql() { printf %s \"permission denied: $* <$PGPASSWORD>\"; return 1; }\nsleep() { :; }\n",
     );
     set.pods[1].sh(&format!(
-        r#"printf %s "user=r password='it\\'s a\\\\b' host=db-1" | od -An -v -tx1 | tr -d ' \n' >{HELPER_INPUT}"#
+        r#"printf %s "user=r password='it\\'s a\\\\b' host=db-1" | od -An -v -tx1 |
+          tr -d ' \n' >{HELPER_INPUT}"#
     ));
     let output = result(&argv, set.pods[1].run(&argv, ""));
-    let expected = r"permission denied: -XAtw -d user=r host=db-1 replication=true -c IDENTIFY_SYSTEM <it's a\b>";
+    let expected = concat!(
+        "permission denied: -XAtw -d user=r host=db-1 replication=true -c IDENTIFY_SYSTEM ",
+        r"<it's a\b>"
+    );
     assert_eq!(output, Err(Outcome::Failed(expected.to_owned())));
 }
 
@@ -616,7 +625,10 @@ fn a_connection_string_from_a_compromised_candidate_must_be_hexadecimal() {
     for text in ["host=db-1 `id`\n", "686f73743d610a62\n"] {
         let outcome = result(&argv, set.pods[0].run(&argv, text));
         assert!(
-            matches!(&outcome, Err(Outcome::Failed(why)) if why.starts_with("the other member has sent")),
+            matches!(
+                &outcome,
+                Err(Outcome::Failed(why)) if why.starts_with("the other member has sent")
+            ),
             "{outcome:?}"
         );
     }

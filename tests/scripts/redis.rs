@@ -20,10 +20,12 @@ const REDIS: Fixture = Fixture {
     command: r#"
         cd /data
         if [ ! -s redis.conf ]; then
-          printf '%s\n' 'appendonly yes' 'repl-diskless-sync-delay 0' 'repl-timeout 3' 'repl-ping-replica-period 1' >redis.conf
+          printf '%s\n' 'appendonly yes' 'repl-diskless-sync-delay 0' 'repl-timeout 3' \
+            'repl-ping-replica-period 1' >redis.conf
           if [ "$HOSTNAME" != redis-0 ]; then echo 'replicaof redis-0.redis 6379' >>redis.conf; fi
         fi
-        exec docker-entrypoint.sh redis.conf --requirepass "$REDIS_PASSWORD" --masterauth "$REDIS_PASSWORD""#,
+        exec docker-entrypoint.sh redis.conf --requirepass "$REDIS_PASSWORD" \
+          --masterauth "$REDIS_PASSWORD""#,
     initialise: "",
     programs: "redis-cli",
     stop: "TERM",
@@ -35,15 +37,19 @@ const WITH_SENTINEL: Fixture = Fixture {
     command: r#"
         cd /data
         if [ ! -s redis.conf ]; then
-          printf '%s\n' 'repl-diskless-sync-delay 0' 'repl-timeout 3' 'repl-ping-replica-period 1' >redis.conf
+          printf '%s\n' 'repl-diskless-sync-delay 0' 'repl-timeout 3' \
+            'repl-ping-replica-period 1' >redis.conf
           if [ "$HOSTNAME" != node-0 ]; then echo 'replicaof node-0.node 6379' >>redis.conf; fi
-          printf '%s\n' 'port 26379' 'sentinel resolve-hostnames yes' 'sentinel announce-hostnames yes' \
+          printf '%s\n' 'port 26379' 'sentinel resolve-hostnames yes' \
+            'sentinel announce-hostnames yes' \
             "sentinel announce-ip $HOSTNAME.node" 'sentinel monitor mymaster node-0.node 6379 2' \
-            "sentinel auth-pass mymaster $REDIS_PASSWORD" 'sentinel down-after-milliseconds mymaster 5000' \
+            "sentinel auth-pass mymaster $REDIS_PASSWORD" \
+              'sentinel down-after-milliseconds mymaster 5000' \
             'sentinel failover-timeout mymaster 10000' >sentinel.conf
         fi
         docker-entrypoint.sh sentinel.conf --sentinel &
-        exec docker-entrypoint.sh redis.conf --requirepass "$REDIS_PASSWORD" --masterauth "$REDIS_PASSWORD" \
+        exec docker-entrypoint.sh redis.conf --requirepass "$REDIS_PASSWORD" \
+          --masterauth "$REDIS_PASSWORD" \
           --replica-announce-ip "$HOSTNAME.node""#,
     ..REDIS
 };
@@ -111,7 +117,10 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     "1000".clone_into(argv.iter_mut().nth_back(1).unwrap());
     let outcome = result(&argv, set.pods[0].run(&argv, ""));
     assert!(
-        matches!(&outcome, Err(Outcome::Failed(why)) if why.contains("this server is still the master")),
+        matches!(
+            &outcome,
+            Err(Outcome::Failed(why)) if why.contains("this server is still the master")
+        ),
         "{outcome:?}"
     );
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");

@@ -210,7 +210,8 @@ impl StatefulSet {
     pub(crate) fn inject_client_warnings(&self) {
         let script = r#"
             for program in PROGRAMS; do
-              printf '#!/bin/sh\necho "$0: a warning" >&2\nexec %s "$@"\n' "$(command -v $program)" >/usr/local/sbin/$program
+              printf '#!/bin/sh\necho "$0: a warning" >&2\nexec %s "$@"\n' \
+                "$(command -v $program)" >/usr/local/sbin/$program
               chmod +x /usr/local/sbin/$program
             done"#;
         for pod in &self.pods {
@@ -237,7 +238,8 @@ impl StatefulSet {
     /// Puts a self-signed certificate `tls.crt` and its key `tls.key` into the root of each volume.
     pub(crate) fn create_certificates(&self) {
         let script = "for volume in /mnt/volumes/*; do
-            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=member -keyout $volume/tls.key -out $volume/tls.crt
+            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=member -keyout $volume/tls.key \
+              -out $volume/tls.crt
             chown 999:999 $volume/tls.*
           done";
         self.node.run(script, &[]);

@@ -16,7 +16,10 @@ pub(crate) struct ReplicationState<'a> {
 impl<'a> ReplicationState<'a> {
     pub(crate) fn new(database: &DatabaseContext<'_>, topology: &'a Topology) -> Self {
         let leadership = leadership(database, topology);
-        let is_primary_unqueried = matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_unqueried(topology, unknown));
+        let is_primary_unqueried = matches!(
+            &leadership,
+            Leadership::NoneKnown(unknown) if is_primary_unqueried(topology, unknown)
+        );
         Self {
             leadership,
             is_primary_unqueried,

@@ -871,7 +871,10 @@ mod tests {
                     text.replace(word, "")
                 });
             // The text of a rebuild is shown without its command, too.
-            let needs_command = matches!(option.command, Some(Template::Change(name)) if !matches!(name, Named::Rebuild));
+            let needs_command = matches!(
+                option.command,
+                Some(Template::Change(name)) if !matches!(name, Named::Rebuild)
+            );
             next_placeholder(&known).is_none() && !needs_command
         };
         let has_remedy = |code: &&Code| {

@@ -41,7 +41,10 @@ const MAX_READY_AGE: Duration = Duration::from_secs(10);
 
 /// Ends a command after a timeout if the image has `timeout` (old versions have other arguments,
 /// which the first call detects).
-const TIMEOUT_SCRIPT: &str = r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; exec "$@""#;
+const TIMEOUT_SCRIPT: &str = concat!(
+    r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; "#,
+    r#"exec "$@""#
+);
 
 /// The messages with which the kubelet and containerd reject a command while its container
 /// restarts.
@@ -132,7 +135,8 @@ impl<'a> Command<'a> {
             argv: _,
         } = self;
         let exit = exit_code.map_or_else(str::to_owned, |code| code.to_string());
-        tracing::debug!(%container, %exit, ms = started.elapsed().as_millis(), "exec {name} in {namespace}/{pod}");
+        let ms = started.elapsed().as_millis();
+        tracing::debug!(%container, %exit, ms, "exec {name} in {namespace}/{pod}");
     }
 }
 

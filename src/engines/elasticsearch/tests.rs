@@ -280,7 +280,10 @@ fn nodes_with_other_names_than_their_pods_are_matched_by_the_name_they_report() 
 
 #[test]
 fn an_http_error_is_reported_with_status_and_type() {
-    let denied = r#"{"error":{"root_cause":[],"type":"security_exception","reason":"missing credentials"},"status":401}"#;
+    let denied = concat!(
+        r#"{"error":{"root_cause":[],"type":"security_exception","reason":"missing "#,
+        r#"credentials"},"status":401}"#
+    );
     let text = format!("root {denied}\nend\n");
     let topology = read(
         &ENGINE,

@@ -495,7 +495,8 @@ fn the_id_on_the_volume_is_preferred_to_a_variable() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_topics_on_the_volume_are_listed_without_deleted_ones() {
-    let logs = r#"for log in pay-roll-0 pay-roll-1 old-0.1f-delete; do mkdir -p "$TEST/$log"; : >"$TEST/$log/partition.metadata"; done
+    let logs = r#"for log in pay-roll-0 pay-roll-1 old-0.1f-delete; do mkdir -p "$TEST/$log"
+      : >"$TEST/$log/partition.metadata"; done
         echo "log.dirs=/missing,$TEST" >>"$TEST/server.properties""#;
     let output = run_probe("kafka", logs, "listeners=PLAINTEXT://:9092");
     assert!(output.contains("# stored pay-roll # id"), "{output}");

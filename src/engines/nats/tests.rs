@@ -166,9 +166,11 @@ fn removal_checks_are_judged_by_the_server_itself_and_the_meta_leader() {
         let check = EngineCheck::new(code, &[("pod", name), ("id", id)], "");
         judge(&ENGINE, &ALL.map(pod), &answers(responding), &check)
     };
-    assert!(
-        matches!(judge("empty", "nats-3", &ALL), Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. }) if why == "2 streams still on nats-3")
-    );
+    assert!(matches!(
+        judge("empty", "nats-3", &ALL),
+        Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. })
+            if why == "2 streams still on nats-3"
+    ));
     assert!(judge("empty", "nats-3", &ALL[..3]).is(ObjectionKind::Unknown));
     assert_eq!(
         judge("not-leader", "nats-1", &ALL),
@@ -249,7 +251,10 @@ fn the_login_is_that_of_the_system_account_in_either_format_of_the_configuration
     let plain = "cluster { routes = [nats://a:6222, nats://b:6222] } # }\n\
                  // {\naccounts {\nAPP { users: [{user: app, pass: x}] }\n $SYS { users = [ {nkey: \
                  U}, { user: admin; password: $SECRET } ] } }";
-    let json = r#"{"accounts": {"OPS": {"users": [{"pass": 'a"b', "username": "admin"}]}}, "system_account": "OPS"}"#;
+    let json = concat!(
+        r#"{"accounts": {"OPS": {"users": [{"pass": 'a"b', "username": "admin"}]}}, "#,
+        r#""system_account": "OPS"}"#
+    );
     for config in [plain, json] {
         assert!(
             login(config).starts_with(r#"CONNECT {"user":"admin","pass":"a\"b","#),

@@ -291,7 +291,10 @@ fn timelines_differ(server: &Server, primary: &Server) -> bool {
 }
 
 fn system_ids_differ(server: &Server, primary: &Server) -> bool {
-    matches!((&server.system_identifier, &primary.system_identifier), (Some(own), Some(other)) if own != other)
+    matches!(
+        (&server.system_identifier, &primary.system_identifier),
+        (Some(own), Some(other)) if own != other
+    )
 }
 
 /// Computes the lag of a standby.

@@ -50,7 +50,10 @@ pub(super) enum Former<'a> {
 /// otherwise none could agree on a failover meanwhile. Nothing is planned while another member is
 /// down, because it would be forgotten too.
 pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<Step> {
-    let is_removed = |probed: &ProbedPod<'_>| matches!(former, Former::Removed(gone) if gone.contains(&probed.name()));
+    let is_removed = |probed: &ProbedPod<'_>| {
+        let name = probed.name();
+        matches!(former, Former::Removed(gone) if gone.contains(&name))
+    };
     let stays = |probed: &ProbedPod<'_>| {
         !is_removed(probed) && !matches!(former, Former::Rebuilt(pod) if pod == probed.name())
     };

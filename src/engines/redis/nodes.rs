@@ -128,9 +128,12 @@ mod tests {
     use super::*;
 
     const HEALTHY: &str = "\
-b151867aa9ab0b65dc0e896abe52cff672196632 10.0.0.2:6379@16379,rc-1.rc master - 0 1795200682063 2 connected 5461-10922
-2c7f0e21282dd19bede8db990960c3cd5fea7f16 :6379@16379 myself,master - 0 1795200681000 1 connected 0-5459 5460 [7->-b1]
-f044104a1057dbd2b486e7c6bb126ba3dedde746 fd00::7:6379@16379 slave,fail? b151867aa9ab0b65dc0e896abe52cff672196632 0 1 2 disconnected
+b151867aa9ab0b65dc0e896abe52cff672196632 10.0.0.2:6379@16379,rc-1.rc master - 0 1795200682063 2 \
+  connected 5461-10922
+2c7f0e21282dd19bede8db990960c3cd5fea7f16 :6379@16379 myself,master - 0 1795200681000 1 connected \
+  0-5459 5460 [7->-b1]
+f044104a1057dbd2b486e7c6bb126ba3dedde746 fd00::7:6379@16379 slave,fail? \
+  b151867aa9ab0b65dc0e896abe52cff672196632 0 1 2 disconnected
 678c08b7192866c5a10e724fdc33d6ca31967e49 10.0.0.9:6379@16379 handshake - 1 0 0 disconnected
 ";
 

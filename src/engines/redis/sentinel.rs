@@ -168,8 +168,10 @@ impl MonitoredMaster {
                 .iter()
                 .find(|probed| probed.is_host(&address.host));
             let is_cut_off = |one: &Self| one.name == self.name && !one.has_reached_master;
-            let works = probed
-                .is_none_or(|probed| matches!(&probed.details.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
+            let works = probed.is_none_or(|probed| match &probed.details.sentinel {
+                Some(Ok(all)) => !all.iter().any(is_cut_off),
+                Some(Err(_)) | None => false,
+            });
             PartCopy::new(None, address.is_up && works)
         };
         Part::voters(

@@ -16,7 +16,8 @@ fn probe(engine: &str, variables: &str, directory: &str, files: &[(&str, &str)])
 fn mysql_logs_in_as_its_operators_do() {
     let login = |variables: &str, accepted: &str| {
         let client = format!(
-            r#"case "$*" in *'-u {accepted} -e SELECT 1') exit ;; esac; echo "$6 ${{MYSQL_PWD-none}}"; exit 1"#
+            r#"case "$*" in *'-u {accepted} -e SELECT 1') exit ;; esac
+              echo "$6 ${{MYSQL_PWD-none}}"; exit 1"#
         );
         probe(
             "mysql",
@@ -83,7 +84,8 @@ fn redis_uses_the_password_of_the_redis_ha_chart() {
 fn redis_uses_the_password_in_its_configuration_if_the_server_requires_one() {
     let login = |configuration: &str, ping: &str| {
         let client = format!(
-            r#"case "$*" in *PING) echo {ping}; exit ;; esac; echo "${{REDISCLI_AUTH-none}}" >&2; exit 1"#
+            r#"case "$*" in *PING) echo {ping}; exit ;; esac; echo "${{REDISCLI_AUTH-none}}" >&2
+              exit 1"#
         );
         probe(
             "redis",
@@ -123,9 +125,15 @@ fn exit_code(engine: &str, variables: &str, client: (&str, &str)) -> String {
 
 #[test]
 fn a_probe_distinguishes_missing_credentials_from_rejected_ones_and_from_a_server_that_is_down() {
-    let mysql = r#"echo "ERROR 1045 (28000): Access denied (using password: $([ "$MYSQL_PWD" ] && echo YES || echo NO))"; exit 1"#;
+    let mysql = concat!(
+        r#"echo "ERROR 1045 (28000): Access denied (using password: $([ "$MYSQL_PWD" ] && echo "#,
+        r#"YES || echo NO))"; exit 1"#
+    );
     let psql = r#"[ "$PGPASSWORD" ] || echo 'fe_sendauth: no password supplied' >&2; exit 2"#;
-    let nodetool = r#"case "$*" in *-pwf*) ;; *) echo 'Authentication failed! Credentials required' >&2 ;; esac; exit 1"#;
+    let nodetool = concat!(
+        r#"case "$*" in *-pwf*) ;; *) echo 'Authentication failed! Credentials required' >&2 "#,
+        ";; esac; exit 1"
+    );
     for (engine, password, client, rejection) in [
         ("mysql", "MYSQL_ROOT_PASSWORD=wrong", "mariadb", mysql),
         ("postgres", "POSTGRES_PASSWORD=wrong", "psql", psql),

@@ -70,7 +70,8 @@ enum Corruption {
 }
 
 fn corruption() -> impl Strategy<Value = Corruption> {
-    let word = prop_oneof![4 => proptest::sample::select(HOSTILE_VALUES).prop_map(str::to_owned), 1 => any::<String>()];
+    let hostile = proptest::sample::select(HOSTILE_VALUES).prop_map(str::to_owned);
+    let word = prop_oneof![4 => hostile, 1 => any::<String>()];
     prop_oneof![
         any::<Index>().prop_map(Corruption::Truncate),
         any::<Index>().prop_map(Corruption::DropLine),

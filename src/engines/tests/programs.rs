@@ -142,9 +142,10 @@ fn a_script_reports_only_its_own_result() {
         run("attempt program\nok\n", &format!("echo '{denied}'; exit 1")),
         Outcome::Failed(denied.to_owned())
     );
-    assert!(
-        matches!(run("attempt missing\nok\n", ""), Outcome::Failed(why) if why.contains("not found"))
-    );
+    assert!(matches!(
+        run("attempt missing\nok\n", ""),
+        Outcome::Failed(why) if why.contains("not found")
+    ));
 }
 
 /// `ok "$(program)"` would report success if the program fails.

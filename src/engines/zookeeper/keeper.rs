@@ -35,7 +35,10 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 const SCRIPT: &str = concat!(
     include_str!("srvr.sh"),
     r#"
-client() { if command -v clickhouse-keeper-client >/dev/null 2>&1; then clickhouse-keeper-client "$@"; else clickhouse keeper-client "$@"; fi; }
+client() {
+  if command -v clickhouse-keeper-client >/dev/null 2>&1; then clickhouse-keeper-client "$@"
+  else clickhouse keeper-client "$@"; fi
+}
 for client_port in 9181 2181; do
   output=$(srvr "$client_port" 2>/dev/null)
   if [ -n "$output" ]; then break; fi
@@ -46,7 +49,8 @@ if [ -z "$output" ]; then
 fi
 printf '%s\n' "$output"
 # Without a quorum this returns nothing. The client fails if it cannot create its history file.
-client --history-file=/dev/null -h 127.0.0.1 -p "$client_port" -q "get '/keeper/config'" 2>/dev/null </dev/null
+client --history-file=/dev/null -h 127.0.0.1 -p "$client_port" -q "get '/keeper/config'" \
+  2>/dev/null </dev/null
 printf '\nend\n'
 "#
 );

@@ -257,7 +257,10 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
             "pdb/{} has too few healthy pods, and protects the others too",
             pdb.meta.name
         );
-        let patch = r#"patch pdb {} -n {} --type merge -p '{"spec":{"unhealthyPodEvictionPolicy":"AlwaysAllow"}}'"#;
+        let patch = concat!(
+            "patch pdb {} -n {} --type merge -p ",
+            r#"'{"spec":{"unhealthyPodEvictionPolicy":"AlwaysAllow"}}'"#
+        );
         let hint = text!(
             "let it release pods that are not ready: {}",
             kubectl(patch, &[&pdb.meta.name, &set.meta.namespace])

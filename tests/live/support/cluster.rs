@@ -291,7 +291,8 @@ pub(crate) fn enable_snapshots() {
 /// Waits until no other test uses the cluster, and keeps it until the thread of this test ends.
 pub(super) fn lock() {
     thread_local!(static LOCK: LazyCell<File> = LazyCell::new(|| {
-        let file = File::create(format!("{}/{}.lock", env!("CARGO_TARGET_TMPDIR"), name())).expect("a lock file");
+        let path = format!("{}/{}.lock", env!("CARGO_TARGET_TMPDIR"), name());
+        let file = File::create(path).expect("a lock file");
         file.lock().expect("the lock of the cluster");
         sweep();
         file

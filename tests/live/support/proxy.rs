@@ -32,9 +32,12 @@ pub(crate) struct KubectlProxy {
 
 impl KubectlProxy {
     pub(crate) fn open() -> Self {
-        let mut child =
-            // By default it rejects exec requests.
-            command("kubectl").args(["proxy", "--port=0", "--reject-paths=^$"]).stdout(Stdio::piped()).spawn().expect("kubectl proxy");
+        // By default it rejects exec requests.
+        let mut child = command("kubectl")
+            .args(["proxy", "--port=0", "--reject-paths=^$"])
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("kubectl proxy");
         let mut line = String::new();
         BufReader::new(child.stdout.take().expect("stdout"))
             .read_line(&mut line)

@@ -207,7 +207,10 @@ fn promote_prints_the_way_of_an_operator_with_the_names_of_this_database() {
         ("percona-mysql", "kubectl delete pod orders-mysql-0 -n shop"),
         (
             "crunchy-pgo",
-            r#""targetInstance":"orders-main-zt9c"}}}}' && kubectl annotate postgrescluster orders -n shop"#,
+            concat!(
+                r#""targetInstance":"orders-main-zt9c"}}}}' && kubectl annotate "#,
+                "postgrescluster orders -n shop"
+            ),
         ),
     ] {
         let mut all = Installation::all(include_str!("../../installations/operators.txt"));

@@ -2,8 +2,10 @@
 //! that Patroni does not replace automatically, because it is paused or finds no suitable member.
 //!
 //! ```text
-//! before   an empty request tests whether Patroni accepts requests from inside the candidate's container
-//! (fence)  the old leader's pod is deleted: a paused Patroni lets a server run that has lost the leader lock
+//! before   an empty request tests whether Patroni accepts requests from inside the
+//!          candidate's container
+//! (fence)  the old leader's pod is deleted: a paused Patroni lets a server run that has lost
+//!          the leader lock
 //! promote  the failover is requested once
 //! after    all available members stream from the new leader
 //! ```

@@ -1,8 +1,10 @@
 //! A switchover by Patroni, requested through its REST API.
 //!
 //! ```text
-//! before   an empty request tests whether Patroni accepts requests from inside the leader's container
-//! promote  the switchover is requested once; the leader in the DCS afterwards decides whether it succeeded
+//! before   an empty request tests whether Patroni accepts requests from inside the
+//!          leader's container
+//! promote  the switchover is requested once; the leader in the DCS afterwards decides
+//!          whether it succeeded
 //! after    all other members stream from the new leader
 //! ```
 //!

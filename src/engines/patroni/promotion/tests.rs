@@ -167,7 +167,10 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
             .collect()
     }
     let one = |code, measured: &str| vec![(code, measured.to_owned())];
-    let plan = r#""scope": "demo", "scheduled_switchover": {"at": "2030-01-01T00:00:00+00:00", "from": "pg-0", "to": "pg-2"}}"#;
+    let plan = concat!(
+        r#""scope": "demo", "scheduled_switchover": {"at": "2030-01-01T00:00:00+00:00", "#,
+        r#""from": "pg-0", "to": "pg-2"}}"#
+    );
     let expected = "a Patroni switchover to pg-2 is scheduled for 2030-01-01T00:00:00+00:00";
     let pause = r#""scope": "demo", "pause": true}"#;
     assert_eq!(

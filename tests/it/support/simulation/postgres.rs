@@ -377,7 +377,10 @@ impl World {
             .map(|standby| format!(r#"{{"application_name":"db-{standby}","state":"streaming"}}"#));
         let [slots, rows] = [slots.collect::<Vec<_>>(), rows.collect()].map(|list| list.join(","));
         let receiver = streams_from.map_or("null".to_owned(), |upstream| {
-            format!(r#"{{"status":"streaming","slot_name":"db_{member}","sender_host":"db-{upstream}.db"}}"#)
+            format!(
+                r#"{{"status":"streaming","slot_name":"db_{member}",
+              "sender_host":"db-{upstream}.db"}}"#
+            )
         });
         let position = if is_standby {
             format!(
@@ -387,11 +390,15 @@ impl World {
             format!(r#""current_lsn":"0/{end:X}80","wal_file":"{timeline:08X}0000000000000000""#)
         };
         Some(format!(
-            r#"{{"version":"17.11","user":"postgres","sees_all":true,"system_identifier":"7","started":{started},
-"in_recovery":{is_standby},{position},"checkpoint":{{"lsn":"0/{end:X}00"}},"wal_receiver":{receiver},
-"slots":[{slots}],"standbys":[{rows}],"settings":{{"server_version_num":"170011","primary_slot_name":"db_{member}",
+            r#"{{"version":"17.11","user":"postgres","sees_all":true,"system_identifier":"7",
+              "started":{started},
+"in_recovery":{is_standby},{position},"checkpoint":{{"lsn":"0/{end:X}00"}},
+  "wal_receiver":{receiver},
+"slots":[{slots}],"standbys":[{rows}],"settings":{{"server_version_num":"170011",
+  "primary_slot_name":"db_{member}",
 "default_transaction_read_only":"{read_only}","port":"5432",
-"recovery_min_apply_delay":"0","max_connections":"100","max_wal_senders":"10","max_worker_processes":"8",
+"recovery_min_apply_delay":"0","max_connections":"100","max_wal_senders":"10",
+  "max_worker_processes":"8",
 "max_replication_slots":"10","max_locks_per_transaction":"64","max_prepared_transactions":"0"}}}}"#
         ))
     }
