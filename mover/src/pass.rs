@@ -297,7 +297,7 @@ impl<'a> Pass<'a> {
         loop {
             match self.control.receive()? {
                 Frame::Existing(files) => {
-                    existing.extend(files.into_iter().map(|file| (file.file, file)))
+                    existing.extend(files.into_iter().map(|file| (file.file, file)));
                 }
                 Frame::Reconciled { removed } => {
                     self.outcome.removed = removed;

@@ -28,11 +28,11 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
             delete_claims(snapshot, |claim| *with_claims && is_helper(&claim.meta))?;
         }
         Change::DeleteClaims(names) => {
-            delete_claims(snapshot, |claim| names.contains(&claim.name()))?
+            delete_claims(snapshot, |claim| names.contains(&claim.name()))?;
         }
         Change::RetainVolume(name) => {
             change_volume(snapshot, name, |volume| {
-                "Retain".clone_into(&mut volume.reclaim_policy)
+                "Retain".clone_into(&mut volume.reclaim_policy);
             });
         }
         Change::ReleaseVolume {
@@ -73,10 +73,10 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
         Change::RemoveTaint { node, key } => remove_taint(snapshot, node, key),
         Change::Scale { set, replicas } => scale(snapshot, set, *replicas)?,
         Change::RetainWhenScaled(name) => {
-            change_set(snapshot, name, |set| set.when_scaled = ClaimPolicy::Retain)
+            change_set(snapshot, name, |set| set.when_scaled = ClaimPolicy::Retain);
         }
         Change::RetainWhenDeleted(name) => {
-            change_set(snapshot, name, |set| set.when_deleted = ClaimPolicy::Retain)
+            change_set(snapshot, name, |set| set.when_deleted = ClaimPolicy::Retain);
         }
         Change::RemovePartition(name) => change_set(snapshot, name, |set| {
             if let UpdateStrategy::RollingUpdate { partition, .. } = &mut set.update {
@@ -120,7 +120,7 @@ fn change_node(snapshot: &mut Snapshot, name: &NodeName, change: impl FnMut(&mut
 
 fn remove_taint(snapshot: &mut Snapshot, name: &NodeName, key: &str) {
     change_node(snapshot, name, |node| {
-        node.taints.retain(|taint| taint.key != key)
+        node.taints.retain(|taint| taint.key != key);
     });
 }
 

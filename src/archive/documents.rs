@@ -281,9 +281,9 @@ impl<'de> Visitor<'de> for Document<'_> {
             let is_typed = fields.contains_key("kind") && fields.contains_key("apiVersion");
             map.next_value_seed(Document(&mut |item| {
                 if is_typed || item["kind"].is_string() {
-                    self.0(typed(item, &fields))
+                    self.0(typed(item, &fields));
                 } else {
-                    untyped.push(item)
+                    untyped.push(item);
                 }
             }))?;
         }

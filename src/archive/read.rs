@@ -219,7 +219,7 @@ impl Reader {
             match Info::deserialize(object) {
                 Ok(info) => self.info = Some(info),
                 Err(error) => {
-                    self.report_problem(format!("{path}: its {INFO} was skipped: {error}"))
+                    self.report_problem(format!("{path}: its {INFO} was skipped: {error}"));
                 }
             }
             return;
@@ -264,7 +264,7 @@ impl Reader {
             }
             None if kind.is_empty() && self.origin == Some(Origin::Found) => {}
             None if kind.is_empty() => {
-                self.report_problem(format!("{path}: an object without a kind was skipped"))
+                self.report_problem(format!("{path}: an object without a kind was skipped"));
             }
             None if kind == "StatefulSet" => self.count(format!("{kind} of {api_version}")),
             None => self.count(kind),

@@ -127,7 +127,7 @@ fn fields(text: &str) -> Vec<(String, Range<usize>)> {
         start += line.len();
         let line = line.trim_end_matches(['\r', '\n']);
         let mut add = |key: String, value: Range<usize>| {
-            found.push((key, line_start + value.start..line_start + value.end))
+            found.push((key, line_start + value.start..line_start + value.end));
         };
         if line.contains("\":") || line.trim_start().starts_with('"') {
             for string in json_strings(line) {

@@ -92,7 +92,7 @@ fn remove_free_text(value: &mut Value, parent: &str) {
                 .for_each(|(name, field)| remove_free_text(field, name));
         }
         Value::Array(words) if parent == "command" => {
-            *words = words.iter().take(1).map(|_| json!(REMOVED)).collect()
+            *words = words.iter().take(1).map(|_| json!(REMOVED)).collect();
         }
         Value::Array(items) => items
             .iter_mut()

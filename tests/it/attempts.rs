@@ -67,7 +67,7 @@ async fn requirements_are_checked_again_before_the_second_attempt() {
 async fn nothing_is_sent_again_after_another_process_has_taken_over() {
     let cluster = FakeCluster::new(FROM);
     let end = run_with_retry(&cluster, annotate_step("a"), || {
-        cluster.is_taken_over.set(true)
+        cluster.is_taken_over.set(true);
     })
     .await;
     assert_eq!(

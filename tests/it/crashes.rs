@@ -234,7 +234,7 @@ async fn a_run_interrupted_at_any_moment_can_be_resumed_or_undone() {
     let cluster = FakeCluster::new(FROM);
     let the_plan = plan(&cluster);
     run_process(&cluster, &the_plan, &Interrupt::default(), &|_| {
-        count.set(count.get() + 1)
+        count.set(count.get() + 1);
     })
     .await;
     for moment in 1..=count.get() {

@@ -27,7 +27,7 @@ fn all_nodes_are_drained_in_turn_under_three_databases() {
     let by_ordinal = crate::exchange::postgres("local-path");
     let databases = [
         Database::install(POSTGRES.by_name(), "loop", |namespace| {
-            namespace.apply(&by_ordinal)
+            namespace.apply(&by_ordinal);
         }),
         Database::start(MARIADB, "loop"),
         Database::start_on(REDIS, "network", "loop"),

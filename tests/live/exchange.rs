@@ -97,7 +97,7 @@ fn redis(class: &str) -> String {
 
 fn install(engine: Engine, test: &str, manifest: &str) -> Database {
     Database::install(engine.by_name(), test, |namespace| {
-        namespace.apply(manifest)
+        namespace.apply(manifest);
     })
 }
 

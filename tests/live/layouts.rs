@@ -219,7 +219,7 @@ fn an_only_member_with_a_plain_pvc_is_restarted_migrated_and_resized_without_an_
 fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
     load_image("repmgr:5");
     let db = Database::install(POSTGRES, "repmgr", |namespace| {
-        namespace.start(&workload("postgres-repmgr"), "db", 3)
+        namespace.start(&workload("postgres-repmgr"), "db", 3);
     });
     let write = "PGPASSWORD=not-a-secret psql -h db-haproxy -U postgres -c 'INSERT INTO written \
                  VALUES (1)'";

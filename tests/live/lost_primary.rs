@@ -294,7 +294,7 @@ fn killed_at_every_step(engine: Engine) {
     // Without a last transaction that no replica has received, every engine can rejoin.
     db.stop_client();
     db.with_unresponsive(&primary, || {
-        db.kill_at_every_step("promote SET --failover --accept-loss any")
+        db.kill_at_every_step("promote SET --failover --accept-loss any");
     });
     db.start_client();
     assert_mended(&db, "killed at every step of a failover with a rejoin");

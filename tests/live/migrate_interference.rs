@@ -56,7 +56,7 @@ impl Case<'_> {
     fn interfere(&mut self, random: &mut Rng) {
         let delete = |objects: &[&str]| {
             self.of
-                .kubectl(&[&["delete", "--wait=false", "--ignore-not-found"], objects].concat())
+                .kubectl(&[&["delete", "--wait=false", "--ignore-not-found"], objects].concat());
         };
         let policy = || {
             let volume = self

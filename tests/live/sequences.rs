@@ -275,9 +275,9 @@ fn interrupt_any_command(db: &Database, primary: &str, random: &mut fastrand::Rn
     };
     let interrupt = || drop(db.interrupt(line, signal, is_due));
     if line == FAILOVER {
-        db.with_unresponsive(primary, interrupt)
+        db.with_unresponsive(primary, interrupt);
     } else {
-        interrupt()
+        interrupt();
     }
 }
 

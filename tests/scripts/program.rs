@@ -481,7 +481,7 @@ fn run_with_retries(pod: &Pod, argv: &[String], input: &str) -> Result<String, S
     loop {
         match result(argv, pod.run(argv, &format!("{input}\n"))) {
             Err(Outcome::Again(_)) if start.elapsed() < TIMEOUT => {
-                thread::sleep(Duration::from_millis(100))
+                thread::sleep(Duration::from_millis(100));
             }
             result => return result.map_err(|outcome| format!("{outcome:?}")),
         }

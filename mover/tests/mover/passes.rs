@@ -125,13 +125,13 @@ fn churn(volume: &Path, stop: &AtomicBool) {
                 _ = File::options()
                     .write(true)
                     .open(&path)
-                    .map(|file| file.set_len(random.next() % 500_000).unwrap())
+                    .map(|file| file.set_len(random.next() % 500_000).unwrap());
             }
             _ => {
                 _ = File::options()
                     .write(true)
                     .open(&path)
-                    .map(|file| file.write_all_at(b"page", 70_000).unwrap())
+                    .map(|file| file.write_all_at(b"page", 70_000).unwrap());
             }
         }
         fs::write(volume.join("log"), random.bytes(1_000)).unwrap();

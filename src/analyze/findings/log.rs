@@ -258,7 +258,7 @@ impl Log {
                     lines.pop_if(|error| error.contains("ERROR:"));
                 }
                 Some(last) if line.contains("DETAIL:") => {
-                    last.extend(line.find(" DETAIL:").map(|at| &line[at..]))
+                    last.extend(line.find(" DETAIL:").map(|at| &line[at..]));
                 }
                 Some(last) if last.trim_end().ends_with(':') && Level::of_line(&line).is_none() => {
                     last.extend([" ", line.trim()]);

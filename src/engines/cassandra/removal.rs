@@ -177,10 +177,10 @@ fn objections(
                     }));
                 }
                 (Known::Unknown(why), _) => {
-                    found.push(unknown(&format!("replication is unknown ({why})")))
+                    found.push(unknown(&format!("replication is unknown ({why})")));
                 }
                 (Known::Value(_), None) => {
-                    found.push(unknown("no other node lists it in its ring"))
+                    found.push(unknown("no other node lists it in its ring"));
                 }
             }
         }

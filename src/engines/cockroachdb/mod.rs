@@ -278,7 +278,7 @@ fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<Objection> 
         match live.map(|node| node.number(column)).sum::<Option<usize>>() {
             Some(0) => {}
             Some(some) => {
-                found.push(Rule::CopyKept.transient(format!("{} {state}", count(some, "range"))))
+                found.push(Rule::CopyKept.transient(format!("{} {state}", count(some, "range"))));
             }
             None => found
                 .push(Rule::CopyKept.unknown(format!("it is unknown whether ranges are {state}"))),

@@ -358,7 +358,7 @@ impl Server {
             match state.as_str() {
                 "idle" => sessions.idle += number,
                 "idle in transaction" | "idle in transaction (aborted)" => {
-                    sessions.idle_in_transaction += number
+                    sessions.idle_in_transaction += number;
                 }
                 _ => sessions.active += number,
             }

@@ -260,7 +260,7 @@ impl Namespace {
                 .take()
                 .expect("stdin")
                 .write_all(manifest.as_bytes())
-                .expect("write")
+                .expect("write");
         };
         CommandResult::of(
             command("kubectl")

@@ -158,7 +158,7 @@ impl ReplicationCheck<'_, '_> {
                     .iter()
                     .any(|one| one.code == Code::NoPrimary) => {}
             Leadership::Unknown if self.topology.has_lost_majority => {
-                findings.extend(self.majority_on_failed_nodes())
+                findings.extend(self.majority_on_failed_nodes());
             }
             Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {
             }
@@ -210,7 +210,7 @@ impl ReplicationCheck<'_, '_> {
             }
             Leadership::NoneKnown(_) if self.replication.is_primary_unqueried => {}
             Leadership::NoneKnown(unresponsive) => {
-                findings.push(self.no_known_primary(unresponsive))
+                findings.push(self.no_known_primary(unresponsive));
             }
         }
     }

@@ -233,7 +233,7 @@ fn remedies(
             None,
         )),
         (None, None, true) => {
-            found.push(Remedy::new("add a node in a zone without a member", None))
+            found.push(Remedy::new("add a node in a zone without a member", None));
         }
         (None, None, false) => found.push(Remedy::new("add a node that fits", None)),
         _ if found.is_empty() => found.extend([

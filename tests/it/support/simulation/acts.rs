@@ -68,7 +68,7 @@ impl World {
                     .for_each(|server| server.is_frozen = false);
             }
             Act::Hang(member) if before.server(member).is_some() => {
-                self.server_mut(member).is_frozen = true
+                self.server_mut(member).is_frozen = true;
             }
             Act::Cordon(node) => self.nodes[node].is_cordoned = true,
             Act::Uncordon => self
@@ -90,7 +90,7 @@ impl World {
                 self.pod(*member).is_terminating = true;
             }
             Act::DeletePod(member) if self.pods.contains_key(&member) => {
-                self.pod(member).is_terminating = true
+                self.pod(member).is_terminating = true;
             }
             Act::DeleteClaim(member) if is_standby(member) => {
                 self.claims.get_mut(&member).unwrap().is_terminating = true;

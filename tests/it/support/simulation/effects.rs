@@ -54,7 +54,7 @@ impl World {
                 self.replicas = *to;
             }
             Effect::Annotate { key, value } => {
-                drop(self.annotations.insert(key.clone(), value.clone()))
+                drop(self.annotations.insert(key.clone(), value.clone()));
             }
             Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
                 self.run(plan, pod, operation)?;
@@ -265,7 +265,7 @@ impl World {
         match stage {
             Stage::Protect => self.volume(old)?.has_retain_policy = true,
             Stage::Unprotect if self.uses(member, old) => {
-                self.volume(old)?.has_retain_policy = false
+                self.volume(old)?.has_retain_policy = false;
             }
             Stage::Unprotect => self.retain(old, member)?,
             Stage::Prepare => {
@@ -287,17 +287,17 @@ impl World {
             }
             Stage::Cordon if self.node(source).is_cordoned => {}
             Stage::Cordon => {
-                (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true))
+                (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true));
             }
             Stage::AllowReturn => return self.allow_return(member, source),
             Stage::Reserve | Stage::Swap if !is_swapped && node.is_some() => {
-                refuse("the member is scheduled")?
+                refuse("the member is scheduled")?;
             }
             Stage::Reserve | Stage::Swap if !is_swapped && !process.final_copy_done => {
                 return Err(SendError::CopyOutdated("the run was interrupted".into()));
             }
             Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => {
-                retry("pods are terminating")?
+                retry("pods are terminating")?;
             }
             Stage::Reserve => self.delete_claim(COPY_CLAIM)?,
             Stage::Swap if node == Some(target) => {}
@@ -380,7 +380,7 @@ impl World {
                 volume.has_retain_policy,
                 volume.retained_for,
                 volume.swapped,
-            ) = (true, Some(member), None)
+            ) = (true, Some(member), None);
         })
     }
 

@@ -191,7 +191,7 @@ impl FakeCluster {
             sent = apply(
                 &mut self.world.borrow_mut(),
                 self.process.borrow_mut().as_mut().unwrap(),
-            )
+            );
         };
         match self.operate(apply).await {
             Ok(()) => sent,
@@ -283,7 +283,7 @@ impl Journal for FakeJournal<'_> {
             self.0
                 .entries
                 .borrow_mut()
-                .extend(events.into_iter().map(entry))
+                .extend(events.into_iter().map(entry));
         };
         self.0.idle_requests.set(0);
         match self.0.operate(apply).await {

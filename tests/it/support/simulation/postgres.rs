@@ -109,7 +109,7 @@ impl World {
                     self.clone_from_primary(member, primary);
                 }
                 None if self.writer.acknowledged.is_empty() => {
-                    *self.directory(member) = Some(Data::default())
+                    *self.directory(member) = Some(Data::default());
                 }
                 None => return,
             }
@@ -248,7 +248,7 @@ impl World {
         let name = operation.name.strip_prefix("postgres.").unwrap();
         match name {
             "create-slots" | "drop-slots" => {
-                self.change_slots(member, &arguments.join(" "), name == "create-slots")
+                self.change_slots(member, &arguments.join(" "), name == "create-slots");
             }
             "configure-standby" => {
                 self.connect(number(&arguments[0]))
@@ -275,7 +275,7 @@ impl World {
             "stop" | "stop-on-request" | "wait-for-standby" | "cancel-promotion"
                 if server.is_standby => {}
             "stop" | "stop-on-request" if self.data(member).has_standby_signal => {
-                self.shut_down(member)
+                self.shut_down(member);
             }
             "stop" | "stop-on-request" => return refuse("standby.signal is missing"),
             "cancel-promotion" => return refuse("it is already the primary"),
