@@ -12,7 +12,8 @@ use crate::model::{
 use crate::phrase::text;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::{
-    self, Candidate, Cleanup, Migrate, Promote, Refusal, Restart, Situation, Strategy,
+    self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, Situation,
+    Strategy,
 };
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a
@@ -136,15 +137,13 @@ impl Checker<'_> {
                     ..Promote::default()
                 };
                 let situation = promoted(&request)?;
-                let members = situation
-                    .statefulsets()
-                    .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
-                let choices = members
-                    .filter(|member| primary.as_ref().is_none_or(|primary| primary == member));
-                let plans = choices.filter_map(|to| {
-                    planner::repair(&situation, &to, &request, None, id.clone(), now).transpose()
-                });
-                plans.map(objections_to).min_by_key(Vec::len)
+                match planner::choose_method(&situation, primary.as_ref(), &request) {
+                    Ok(Choice::Method(repair @ (Method::Repair(_) | Method::KeepPrimary(_)))) => {
+                        Some(objections_to(repair.plan(&situation, &request, id, now)))
+                    }
+                    Ok(_) => None,
+                    Err(refusal) => Some(refusal.objections),
+                }
             }
             Request::Rollout { set, revision } => {
                 // A snapshot has no revisions, but the pods have their images.
@@ -227,12 +226,10 @@ impl Checker<'_> {
                     may_exchange: true,
                     ..Promote::default()
                 };
-                if planner::needs_recovery(&situation) {
-                    return Some(planner::recovery_objections(
-                        &situation,
-                        &planner::positions(&situation),
-                        &request,
-                    ));
+                if let Ok(Choice::Method(method)) =
+                    planner::choose_method(&situation, None, &request)
+                {
+                    return Some(method.objections(&situation, &request));
                 }
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),

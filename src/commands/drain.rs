@@ -413,7 +413,8 @@ impl DrainCommand<'_> {
             plans.push(
                 plan_promotion(
                     change,
-                    (input, criteria),
+                    input,
+                    criteria,
                     &promote,
                     snapshot.clone(),
                     &switchover.to,

@@ -1,6 +1,7 @@
 //! `promote`: makes another member the primary, by switchover or failover.
 
 use std::cell::RefCell;
+use std::mem::discriminant;
 use std::time::Duration;
 
 use super::Context;
@@ -15,14 +16,13 @@ use crate::cluster::{Cluster, parse_duration};
 use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{Journals, StoredRuns};
-use crate::model::{NodeName, Objection, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
+use crate::journal::Journals;
+use crate::model::{NodeName, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    Candidate, Promote, Refusal, Situation, candidates, has_shard_leaders, is_step_down,
-    lead_shards, measure_data_loss, needs_recovery, no_replica, positions, promote, promoted_set,
-    recover, repair, transfer,
+    Candidate, Choice, Method, Promote, Refusal, Situation, candidates, choose_method,
+    measure_data_loss, no_replica, positions, promote, promoted_set,
 };
 use crate::{collect, view};
 
@@ -65,9 +65,9 @@ pub struct Args {
     verify_write: bool,
     #[command(flatten)]
     allow: super::AllowArgs,
-    /// Maximum replication lag of the member to promote, in bytes
-    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
-    max_lag: Size,
+    /// Maximum replication lag of the member to promote, in bytes [default: 16Mi]
+    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size)]
+    max_lag: Option<Size>,
     /// Timeout of each step [default: depends on the step]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
@@ -97,38 +97,34 @@ fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {
 ///
 /// # Errors
 /// If the promotion is refused, stops or fails.
-pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
-    let name = &args.find_database(context, &cluster).await?;
+    let (name, named_members) = args.find_database(context, &cluster).await?;
     let mut change = args.plan.change(context, &cluster);
     let input = PlanInput {
         attachments: args.failover,
-        ..args.plan.engine.plan_input(name)
+        ..args.plan.engine.plan_input(&name)
     };
     if args.failover {
         // Every check waits this long for the failed primary, while clients cannot write.
         change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));
     }
-    let criteria = args.plan.engine.criteria(args.max_lag.0);
+
+    let max_lag = args.max_lag.unwrap_or(Size(DEFAULT_MAX_LAG_BYTES));
+    let criteria = args.plan.engine.criteria(max_lag.0);
     let snapshot = input.read(context, &cluster, &criteria).await?;
     let sets = &snapshot.workloads;
-    let workload = input.situation(&snapshot, &criteria)?.set_of(name.as_str());
-    let requested = args
-        .to
-        .as_deref()
-        .map(|word| parse_member(sets, word))
-        .transpose()?;
+    let workload = WorkloadRef::of(input.situation(&snapshot, &criteria)?.set_of(name.as_str()));
+    let requested = requested_member(sets, &named_members)?;
+    let requested = requested.as_ref();
+
+    // The changes of an unfinished run can be the reason why no member is a candidate.
     let mut journals = context
-        .journals(
-            &cluster,
-            WorkloadRef::of(workload),
-            &args.plan.change.journal_args,
-        )
+        .journals(&cluster, workload.clone(), &args.plan.change.journal_args)
         .await;
     journals.include(sets.iter().map(WorkloadRef::of));
-    // First of all: the changes of an unfinished run can be the reason why no member is a
-    // candidate.
     change.ensure_no_unfinished_run(&journals, None).await?;
+
     let runs = journals
         .runs()
         .await
@@ -141,6 +137,7 @@ pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
             .transpose()?,
         last_promoted: runs.last_promoted().cloned(),
         last_fencing: runs.last_fencing().cloned(),
+        abandoned: runs.abandoned_promotion().cloned(),
         ..args.request()
     };
     let command = PromoteCommand {
@@ -149,87 +146,50 @@ pub async fn run(mut args: Args, context: &Context) -> Result<(), Failure> {
         criteria: &criteria,
         request: &request,
     };
-    if args.failover && needs_recovery(&command.situation(&snapshot)?) {
-        return command
-            .recover(WorkloadRef::of(workload), requested.as_ref())
-            .await;
-    }
-    if is_step_down(&command.situation(&snapshot)?) {
-        let build_plan = async || {
-            let (snapshot, now) = (
-                input.read(context, &cluster, &criteria).await?,
-                (context.now)(),
-            );
-            let plan = transfer(
-                &command.situation(&snapshot)?,
-                requested.as_ref(),
-                &request,
-                run_id(now),
-                now,
-            );
-            plan.map_err(|refusal| change.refusal_failure(&refusal))
-        };
-        return change
-            .plan_and_run(WorkloadRef::of(workload), build_plan)
-            .await;
-    }
-    if let Some(to) = requested.as_ref().filter(|_| !args.failover)
-        && has_shard_leaders(&command.situation(&snapshot)?)
-    {
-        if command.lead_shards(&snapshot, to)?.phases.is_empty() {
-            context.nothing_to_do(&format!(
-                "{to} is already the primary of its shards: nothing to do"
-            ));
-            return Ok(());
+
+    let situation = command.situation(&snapshot)?;
+    let choice = choose_method(&situation, requested, &request)
+        .map_err(|refusal| change.refusal_failure(&refusal))?;
+    match choice {
+        Choice::NothingToDo(why) => {
+            context.nothing_to_do(&why);
+            Ok(())
         }
-        let build_plan =
-            async || command.lead_shards(&input.read(context, &cluster, &criteria).await?, to);
-        return change
-            .plan_and_run(WorkloadRef::of(workload), build_plan)
-            .await;
+        Choice::DependsOnCandidate => {
+            let to = command.choose_candidate(&situation, requested)?;
+            let build_plan = async || command.plan_for_candidate(command.read().await?, &to).await;
+            change.plan_and_run(workload, build_plan).await
+        }
+        Choice::Method(recovery @ Method::Recovery { .. }) => {
+            command.recover(workload, &recovery).await
+        }
+        Choice::Method(method) => {
+            let build_plan = async || command.plan_again(&method, requested, &journals).await;
+            change.plan_and_run(workload, build_plan).await
+        }
     }
-    if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
-        let changed = || Failure::refused("the roles have changed; run the command again");
-        let build_plan = async || {
-            let snapshot = input.read(context, &cluster, &criteria).await?;
-            let mut plan = command
-                .plan_repair(&snapshot, &runs, &to)?
-                .ok_or_else(changed)?;
-            let scope = command.check_scope(&plan, &runs, &journals).await?;
-            plan.accepted.extend(accept(&request.overrides, scope)?);
-            Ok(plan)
-        };
-        return change
-            .plan_and_run(WorkloadRef::of(workload), build_plan)
-            .await;
-    }
-    let Some(to) = command.choose(&snapshot, requested.as_ref())? else {
-        return Ok(());
-    };
-    let build_plan = async || {
-        command
-            .plan(input.read(context, &cluster, &criteria).await?, &to)
-            .await
-    };
-    change
-        .plan_and_run(WorkloadRef::of(workload), build_plan)
-        .await
 }
 
 impl Args {
-    /// Finds the database. The member in `promote db-2` and `promote db db-2` becomes the value of
-    /// `--to`.
+    /// Finds the database, and all words that name the member to promote: in `promote db-2`, in
+    /// `promote db db-2`, and after `--to`.
     async fn find_database(
-        &mut self,
+        &self,
         context: &Context,
         cluster: &Cluster,
-    ) -> Result<WorkloadName, Failure> {
-        if self.names.len() == 2 && !KINDS.contains(&self.names[0].as_str()) && self.to.is_none() {
-            self.to = self.names.pop();
-        }
-        let (name, member) = find_one(&self.names, context, cluster).await?;
-        self.to = self.to.take().or(member.map(|pod| pod.0));
-        Ok(name)
+    ) -> Result<(WorkloadName, Vec<String>), Failure> {
+        let begins_with_kind = KINDS.contains(&self.names[0].as_str());
+        let (database, rest) = self.names.split_at(if begins_with_kind {
+            self.names.len()
+        } else {
+            1
+        });
+        let (name, pod) = find_one(database, context, cluster).await?;
+
+        let mut members = Vec::from_iter(pod.map(|pod| pod.0));
+        members.extend_from_slice(rest);
+        members.extend(self.to.clone());
+        Ok((name, members))
     }
 
     /// The request, as far as the options alone determine it.
@@ -239,6 +199,7 @@ impl Args {
             expected: None,
             last_promoted: None,
             last_fencing: None,
+            abandoned: None,
             is_unattended,
             overrides: self.allow.overrides(),
             path: match self.wait_for_restart {
@@ -247,6 +208,7 @@ impl Args {
                 Some(WaitForRestart::Never) => SwitchoverPath::Fast,
             },
             verify_write: self.verify_write,
+            has_max_lag: self.max_lag.is_some(),
             replaces_pod: false,
             may_exchange: true,
             failover: self.failover.then_some(match self.accept_loss {
@@ -269,18 +231,17 @@ pub(super) fn replacement_primary(
         return None;
     }
     // With only one replica, the old primary would not be safe to stop after the switchover either.
-    let found = candidates(situation, &default_switchover(primary))
-        .ok()
-        .filter(|replicas| replicas.len() > 1)?;
-    let elsewhere = |one: &&Candidate| {
-        one.is_eligible()
-            && one
-                .row
-                .node
-                .as_ref()
-                .is_some_and(|candidate_node| candidate_node != node)
-    };
-    found.iter().find(elsewhere).map(|one| one.row.pod.clone())
+    let found = candidates(situation, &default_switchover(primary)).ok()?;
+    if found.len() < 2 {
+        return None;
+    }
+
+    let is_elsewhere =
+        |candidate: &Candidate| candidate.row.node.as_ref().is_some_and(|own| own != node);
+    let best = found
+        .into_iter()
+        .find(|candidate| candidate.is_eligible() && is_elsewhere(candidate))?;
+    Some(best.row.pod)
 }
 
 /// Plans a promotion from a snapshot of the database.
@@ -289,7 +250,8 @@ pub(super) fn replacement_primary(
 /// If it is refused.
 pub(super) async fn plan_promotion(
     change: &Change<'_>,
-    (input, criteria): (&PlanInput, &Criteria),
+    input: &PlanInput,
+    criteria: &Criteria,
     request: &Promote,
     snapshot: Snapshot,
     to: &PodName,
@@ -300,7 +262,7 @@ pub(super) async fn plan_promotion(
         criteria,
         request,
     }
-    .plan(snapshot, to)
+    .plan_for_candidate(snapshot, to)
     .await
 }
 
@@ -310,6 +272,25 @@ pub(super) fn default_switchover(from: &PodName) -> Promote {
         expected: Some(from.clone()),
         ..Promote::default()
     }
+}
+
+/// The member that all `words` name, if there are any.
+fn requested_member(sets: &[Workload], words: &[String]) -> Result<Option<PodName>, Failure> {
+    let mut requested = None;
+    for word in words {
+        let member = parse_member(sets, word)?;
+        if let Some(other) = &requested
+            && *other != member
+        {
+            return Err(Failure::new(
+                FailureKind::Usage,
+                format!("both {other} and {member} are named as the member to promote"),
+            )
+            .hint("name only one of them; --expected-primary names the current primary"));
+        }
+        requested = Some(member);
+    }
+    Ok(requested)
 }
 
 /// Parses the name or the ordinal of a member.
@@ -353,6 +334,12 @@ struct PromoteCommand<'a> {
 }
 
 impl PromoteCommand<'_> {
+    async fn read(&self) -> Result<Snapshot, Failure> {
+        self.input
+            .read(self.change.context, self.change.cluster, self.criteria)
+            .await
+    }
+
     /// Analyses the database from the StatefulSet that the promotion changes, whichever the user
     /// has named.
     fn situation<'s>(&'s self, snapshot: &'s Snapshot) -> Result<Situation<'s>, Failure> {
@@ -369,35 +356,36 @@ impl PromoteCommand<'_> {
 
     /// Starts a cluster without a majority again, after a first run if positions must be read from
     /// volumes.
-    async fn recover(&self, workload: WorkloadRef, to: Option<&PodName>) -> Result<(), Failure> {
-        let (change, ui) = (self.change, &self.change.context.ui);
-        let (goal, shown) = (RefCell::new(None), RefCell::new(String::new()));
+    async fn recover(&self, workload: WorkloadRef, recovery: &Method<'_>) -> Result<(), Failure> {
+        let change = self.change;
+        let ui = &change.context.ui;
+        let goal = RefCell::new(None);
+        let shown = RefCell::new(String::new());
         let build_plan = async || {
-            let snapshot = self
-                .input
-                .read(change.context, change.cluster, self.criteria)
-                .await?;
-            let (situation, now) = (
-                self.input.situation(&snapshot, self.criteria)?,
-                (change.context.now)(),
-            );
-            let plan = recover(&situation, to, self.request, run_id(now), now);
+            let snapshot = self.read().await?;
+            let situation = self.input.situation(&snapshot, self.criteria)?;
+            let now = (change.context.now)();
+            let plan = recovery.plan(&situation, self.request, run_id(now), now);
             goal.replace(plan.as_ref().ok().map(|plan| plan.goal.clone()));
-            let newest = if let Some(Goal::Recover { from }) = goal.borrow().clone() {
+
+            // The plan is made several times, but the positions are shown only when they change.
+            let newest = if let Ok(Plan {
+                goal: Goal::Recover { from },
+                ..
+            }) = &plan
+            {
                 Some(from)
             } else {
                 None
             };
-            let table = view::candidates::positions(
-                &positions(&situation),
-                newest.as_ref(),
-                &ui.stderr_screen(),
-            );
+            let table =
+                view::candidates::positions(&positions(&situation), newest, &ui.stderr_screen());
             if shown.replace(table.clone()) != table {
                 ui.print_stderr(&format!("{table}\n"));
             }
             plan.map_err(|refusal| change.refusal_failure(&refusal))
         };
+
         change.plan_and_run(workload.clone(), &build_plan).await?;
         if !change.applies_changes() || goal.take() != Some(Goal::ReadPositions) {
             return Ok(());
@@ -424,111 +412,63 @@ impl PromoteCommand<'_> {
             .map_err(still_fenced)
     }
 
-    fn lead_shards(&self, snapshot: &Snapshot, to: &PodName) -> Result<Plan, Failure> {
-        let now = (self.change.context.now)();
-        let plan = lead_shards(
-            &self.situation(snapshot)?,
-            to,
-            self.request,
-            run_id(now),
-            now,
-        );
-        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
-    }
-
-    /// The primary for a repair of replication: the requested member or, if there is no primary,
-    /// the first that loses no data.
-    fn member_to_repair(
+    /// Plans the `chosen` method from a new snapshot. Another method never takes its place.
+    async fn plan_again(
         &self,
-        snapshot: &Snapshot,
-        runs: &StoredRuns,
+        chosen: &Method<'_>,
         requested: Option<&PodName>,
-    ) -> Result<Option<PodName>, Failure> {
-        let situation = self.situation(snapshot)?;
-        let members: Vec<PodName> = snapshot
-            .workloads
-            .iter()
-            .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)))
-            .collect();
-        let is_choice = |pod: &&PodName| {
-            self.request.failover.is_none()
-                && requested.map_or(!situation.is_primary(pod), |to| to == *pod)
-        };
-        let mut refusal = None;
-        for member in members.iter().filter(is_choice) {
-            match self.plan_repair(snapshot, runs, member) {
-                Ok(plan) => return Ok(plan.map(|_| member.clone())),
-                Err(failure) => refusal = refusal.or(Some(failure)),
-            }
-        }
-        refusal.map_or(Ok(None), Err)
-    }
-
-    fn plan_repair(
-        &self,
-        snapshot: &Snapshot,
-        runs: &StoredRuns,
-        to: &PodName,
-    ) -> Result<Option<Plan>, Failure> {
-        let now = (self.change.context.now)();
-        let situation = self.situation(snapshot)?;
-        let plan = repair(
-            &situation,
-            to,
-            self.request,
-            runs.abandoned_promotion(),
-            run_id(now),
-            now,
-        );
-        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
-    }
-
-    /// A repair takes the addresses of Services without selector from the journal of an abandoned
-    /// run.
-    async fn check_scope(
-        &self,
-        plan: &Plan,
-        runs: &StoredRuns,
         journals: &Journals<'_>,
-    ) -> Result<Option<Objection>, Failure> {
-        let Some(run) = runs.abandoned_promotion() else {
-            return Ok(None);
+    ) -> Result<Plan, Failure> {
+        let refused = |refusal| self.change.refusal_failure(&refusal);
+        let snapshot = self.read().await?;
+        let situation = self.situation(&snapshot)?;
+        let method = match choose_method(&situation, requested, self.request).map_err(refused)? {
+            Choice::Method(method) if discriminant(&method) == discriminant(chosen) => method,
+            Choice::Method(_) | Choice::DependsOnCandidate | Choice::NothingToDo(_) => {
+                return Err(Failure::refused(
+                    "the roles have changed; run the command again",
+                ));
+            }
         };
-        let effects = plan.steps().map(|step| &step.effect);
-        let stored: Vec<_> = effects
-            .filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. }))
-            .collect();
-        self.change.check_scope(plan, &stored, run, journals).await
+        let now = (self.change.context.now)();
+        let mut plan = method
+            .plan(&situation, self.request, run_id(now), now)
+            .map_err(refused)?;
+
+        // A repair takes the addresses of Services without selector from the journal of an
+        // abandoned run, which may be forged.
+        if let Method::Repair(_) = method
+            && let Some(run) = &self.request.abandoned
+        {
+            let effects = plan.steps().map(|step| &step.effect);
+            let stored: Vec<_> = effects
+                .filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. }))
+                .collect();
+            let scope = self
+                .change
+                .check_scope(&plan, &stored, run, journals)
+                .await?;
+            plan.accepted
+                .extend(accept(&self.request.overrides, scope)?);
+        }
+        Ok(plan)
     }
 
-    /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.
-    fn choose(
+    /// Shows the candidates and lets the user choose one.
+    fn choose_candidate(
         &self,
-        snapshot: &Snapshot,
+        situation: &Situation<'_>,
         requested: Option<&PodName>,
-    ) -> Result<Option<PodName>, Failure> {
+    ) -> Result<PodName, Failure> {
         let ui = &self.change.context.ui;
-        let situation = self.situation(snapshot)?;
-        if let Some(to) =
-            requested.filter(|to| situation.is_sole_primary(to) || situation.is_leader(to))
-        {
-            let role = if situation.is_primary(to) {
-                "primary"
-            } else {
-                "leader"
-            };
-            self.change
-                .context
-                .nothing_to_do(&format!("{to} is already the {role}: nothing to do"));
-            return Ok(None);
-        }
         if requested.is_none() && situation.is_sharded() {
             return Err(
                 Failure::new(FailureKind::Usage, "each shard has its own primary")
                     .hint("choose the replica to promote: --to POD"),
             );
         }
-        let found = candidates(&situation, self.request)
+
+        let found = candidates(situation, self.request)
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let eligible: Vec<&Candidate> = found
             .iter()
@@ -546,14 +486,15 @@ impl PromoteCommand<'_> {
         let Some(chosen) = chosen else {
             return Err(self
                 .change
-                .refusal_failure(&no_candidate_refusal(&situation, &found)));
+                .refusal_failure(&no_candidate_refusal(situation, &found)));
         };
+
         // In a failover writes are down, and the first candidate loses the least.
         let is_decided =
             requested.is_some() || eligible.len() < 2 || self.request.failover.is_some();
         // Without a terminal, the confirmation of the plan fails with the reason.
         if is_decided || !self.change.needs_confirmation() || !ui.can_ask() {
-            return Ok(Some(chosen));
+            return Ok(chosen);
         }
         let names: Vec<String> = eligible
             .iter()
@@ -564,12 +505,14 @@ impl PromoteCommand<'_> {
             self.change.place([situation.namespace()])
         );
         let index = ui.choose(&question, &names)?.ok_or_else(not_confirmed)?;
-        Ok(eligible
-            .get(index)
-            .map(|candidate| candidate.row.pod.clone()))
+        Ok(eligible[index].row.pod.clone())
     }
 
-    async fn plan(&self, mut snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
+    async fn plan_for_candidate(
+        &self,
+        mut snapshot: Snapshot,
+        to: &PodName,
+    ) -> Result<Plan, Failure> {
         let loss_probe = measure_data_loss(&self.situation(&snapshot)?, to, self.request);
         if let Some((pod, probe)) = loss_probe {
             let _progress = self
@@ -598,7 +541,9 @@ impl PromoteCommand<'_> {
             }
         };
         let helper = plan.steps().find_map(helper_of)?;
-        let (port, to, from) = (helper.port?, &helper.input.as_ref()?.pod, &helper.member);
+        let port = helper.port?;
+        let to = &helper.input.as_ref()?.pod;
+        let from = &helper.member;
         let labels = &snapshot
             .pods
             .iter()

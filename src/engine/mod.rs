@@ -12,6 +12,7 @@ pub(crate) mod operation;
 pub(crate) mod peers;
 pub(crate) mod probed;
 pub(crate) mod promotion;
+mod promotion_methods;
 pub(crate) mod rebuild;
 pub(crate) mod recovery;
 pub(crate) mod removal;
@@ -36,8 +37,13 @@ pub use fingerprint::Evidence;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
-    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, Handover, MemberServer, OldPrimary,
-    Promoter, Promotion, PromotionRequest, Redirect, Rejoin, RepairRequest, SwitchoverPath,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, HelperTask, MemberServer, OldPrimary,
+    Promoter, PromotionRequest, Redirect, RepairRequest, SwitchoverPath,
+};
+pub use promotion_methods::{
+    ElectionDetails, ExchangeDetails, FailoverByExchangeDetails, FailoverDetails, PlanPromotion,
+    Promotion, PromotionMethods, Rejoin, RepairDetails, SwitchoverDetails, Takeover, TestWrite,
+    Unreplicated,
 };
 pub(crate) use rebuild::Resync;
 pub use rebuild::{Rebuild, RebuildRequest};
@@ -302,25 +308,22 @@ impl Engine {
         })
     }
 
-    /// Plans the promotion of a member, and returns the reasons against this candidate.
-    ///
-    /// Checks that are the same for all engines (managers, readiness, two primaries) are not done
-    /// here.
-    pub fn promotion(
-        &self,
-        answers: &ProbeAnswers<'_>,
-        request: &PromotionRequest<'_>,
-    ) -> Promotion {
-        let why = match (&self.promoter, self.leader_transfer.hint()) {
-            (Some(promoter), _) => return (promoter.plan)(answers, request),
-            (None, Some(_)) => format!("{} has its own commands to move leaders", self.title),
-            (None, None) => format!("it is unknown how to promote a member of {}", self.title),
+    /// The methods by which a replica can replace a primary.
+    pub fn promotion_methods(&self) -> PromotionMethods {
+        match &self.promoter {
+            Some(promoter) => promoter.methods,
+            None => PromotionMethods::NONE,
+        }
+    }
+
+    /// The refusal of a method of promotion that the engine lacks.
+    pub(crate) fn unsupported_promotion<Details: Default>(&self) -> Promotion<Details> {
+        let fix = self.leader_transfer.hint();
+        let reason = match fix {
+            Some(_) => format!("{} has its own commands to move leaders", self.title),
+            None => format!("it is unknown how to promote a member of {}", self.title),
         };
-        Promotion::none(
-            why,
-            "a promotion must rule out data loss",
-            self.leader_transfer.hint(),
-        )
+        Promotion::none(reason, "a promotion must rule out data loss", fix)
     }
 
     /// Plans how a member with empty volumes gets its data. Whether the others have all of it is

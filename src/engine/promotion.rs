@@ -1,10 +1,10 @@
-//! The request for a switchover or failover, and the steps that an engine returns for it.
+//! The request for a switchover or failover. `promotion_methods` has the answers of an engine.
 
-use super::ProbeAnswers;
+use super::{ProbeAnswers, Promotion, PromotionMethods, RepairDetails};
 use crate::model::{
     ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload,
 };
-use crate::phrase::{Text, command, kubectl, text};
+use crate::phrase::{command, kubectl, text};
 use crate::plan::{
     AppliedWhen, BoundVolume, Check, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo,
 };
@@ -13,14 +13,14 @@ use crate::plan::{
 pub struct Promoter {
     /// The port for clients, if a container declares none.
     pub default_port: u16,
-    /// See [`Engine::promotion`](super::Engine::promotion).
-    pub(crate) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
+    pub(crate) methods: PromotionMethods,
     /// Returns the probe for data that exists only on the old primary: a read-only command in its
     /// container. `None` if no command can run there, or if there cannot be such data.
-    pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
+    pub measure_data_loss:
+        fn(&ProbeAnswers<'_>, &OldPrimary, candidate: &MemberServer) -> Option<Probe>,
     /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and
     /// all others replicate from it. `None` if the engine cannot do that.
-    pub repair: fn(&ProbeAnswers<'_>, &RepairRequest<'_>) -> Option<Promotion>,
+    pub repair: fn(&ProbeAnswers<'_>, &RepairRequest<'_>) -> Option<Promotion<RepairDetails>>,
     /// The operation that ends all client sessions of a member, if clients are redirected to a
     /// candidate before it is promoted.
     pub disconnect_clients: fn() -> Option<Operation>,
@@ -74,14 +74,11 @@ impl FailoverManager {
 
 impl Promoter {
     /// Creates the functions of an engine with one primary and no failover manager.
-    pub(crate) const fn new(
-        plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
-        default_port: u16,
-    ) -> Self {
+    pub(crate) const fn new(methods: PromotionMethods, default_port: u16) -> Self {
         Self {
-            plan,
+            methods,
             default_port,
-            measure_data_loss: |_, _| None,
+            measure_data_loss: |_, _, _| None,
             repair: |_, _| None,
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
@@ -256,10 +253,10 @@ impl FailedPrimary {
 
     /// The node on which it has run, if that is not ready, or deleted.
     pub fn lost_node(&self) -> Option<&NodeName> {
-        self.node
-            .as_ref()
-            .filter(|_| !self.node_ready)
-            .or(self.former_node.as_ref())
+        if !self.node_ready && self.node.is_some() {
+            return self.node.as_ref();
+        }
+        self.former_node.as_ref()
     }
 
     /// Refuses a failover with a member that cannot replicate from the candidate. The override
@@ -323,9 +320,9 @@ impl DataLoss {
     }
 }
 
-/// How the volumes of the failed primary are prepared before it may start again as a replica.
+/// The work of a helper pod on the volumes of a member that is down.
 #[derive(Clone, Debug)]
-pub struct Rejoin {
+pub struct HelperTask {
     /// The description of the step in the plan.
     pub description: String,
     /// The command of the helper pod.
@@ -343,7 +340,7 @@ pub struct Rejoin {
     pub after: Vec<Step>,
 }
 
-impl Rejoin {
+impl HelperTask {
     /// A helper pod that needs no other member.
     pub(crate) fn alone(description: String, operation: Operation) -> Self {
         Self {
@@ -400,7 +397,6 @@ pub struct PromotionRequest<'a> {
     pub workload: &'a Workload,
     /// The new primary.
     pub candidate: MemberServer,
-    pub old_primary: OldPrimary,
     /// In an exchange of volumes: the old primary, in whose pod the data of the candidate starts
     /// again.
     pub exchange: Option<MemberServer>,
@@ -419,8 +415,6 @@ pub struct PromotionRequest<'a> {
     /// The Service of a proxy that was installed with the database, and finds the primary by
     /// itself.
     pub proxy: Option<String>,
-    /// The host through which to test a write at the end, if requested.
-    pub verify_host: Option<String>,
     /// The current restart back-off of the old primary's container, in seconds.
     pub restart_backoff: Known<u64>,
     /// The step that deletes the pod of the old primary once its server has stopped, if a new pod
@@ -495,114 +489,6 @@ impl PromotionRequest<'_> {
     /// The member that is the primary afterwards.
     pub(crate) fn new_primary(&self) -> &MemberServer {
         self.exchange.as_ref().unwrap_or(&self.candidate)
-    }
-}
-
-/// An engine's part of an exchange of volumes. There, `promote` makes the data of the candidate
-/// ready to start as the primary.
-#[derive(Clone, Debug, Default)]
-pub struct Handover {
-    /// The preconditions of deleting the pod of the primary.
-    pub may_stop: Vec<Check>,
-    /// What an undo requires once the promotion has begun, if the role of the candidate does not
-    /// show it.
-    pub is_unpromoted: Option<Check>,
-    /// What is awaited afterwards, before the promotion.
-    pub stopped_when: Vec<Check>,
-    /// The checks that the primary has started with the data of the candidate.
-    pub started_when: Vec<Check>,
-    /// The steps until it accepts writes.
-    pub take_over: Vec<Step>,
-    /// The steps that attach the candidate, once it has the volumes of the old primary.
-    pub demote: Vec<Step>,
-}
-
-/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients
-/// are redirected right before or after `promote`.
-#[derive(Clone, Debug, Default)]
-pub struct Promotion {
-    /// Reasons not to promote this candidate.
-    pub objections: Vec<Objection>,
-    /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3
-    /// s".
-    pub summary: String,
-    /// Notes shown with the plan, and again at the end of the run.
-    pub notes: Vec<Text>,
-    /// Notes that apply only until the run has finished.
-    pub interim_notes: Vec<Text>,
-    /// Steps while the old primary still accepts writes.
-    pub before: Vec<Step>,
-    /// Steps that fence the old primary.
-    pub fence: Vec<Step>,
-    /// Steps that promote the candidate.
-    pub promote: Vec<Step>,
-    /// Steps that make the other members replicate from it.
-    pub after: Vec<Step>,
-    /// How many steps of `after` must be done before commits find enough synchronous replicas.
-    pub steps_until_commits: usize,
-    /// Whether clients can be redirected and the candidate promoted without checks in between: none
-    /// of these steps has to be verified before the next one.
-    pub in_one_batch: bool,
-    /// The step that tests a write, if requested.
-    pub verify_write: Option<Step>,
-    /// In a failover: the data loss.
-    pub loss: Option<DataLoss>,
-    /// In a failover: a helper pod that reads the volumes of the failed primary, and fails if more
-    /// would be lost than was accepted.
-    pub limit_loss: Option<Rejoin>,
-    /// In a failover: why the failed primary must not restart unchanged once its pod is deleted,
-    /// although no other one was promoted.
-    pub restart_risk: Option<String>,
-    /// How the volumes of a fenced primary are prepared for its rejoin.
-    pub rejoin: Option<Rejoin>,
-    /// The step that makes a fenced primary a replica once it is running again, if its volumes
-    /// cannot be prepared before.
-    pub demote_on_return: Option<Step>,
-    /// In a failover where a manager makes the failed primary a replica: the check for its rejoin.
-    /// The failed primary's pod is deleted only once there is a new primary, because it would still
-    /// be the primary if it restarted before.
-    pub rejoins_when: Option<Check>,
-    pub handover: Handover,
-    /// Whether the failover manager promotes the candidate only while the old primary is down.
-    /// `promote` then waits for that, and `handover` has the checks before the pod is deleted and
-    /// the steps after it may start again.
-    pub needs_absence: bool,
-    /// When clients are redirected.
-    pub redirect: Redirect,
-    /// Whether this run proves that pods of this revision restart as replicas.
-    pub records_safe_restart: bool,
-}
-
-impl Promotion {
-    pub(crate) fn refused(objections: Vec<Objection>) -> Self {
-        Self {
-            objections,
-            ..Self::default()
-        }
-    }
-
-    /// Builds the steps, unless an objection cannot be overridden: they may need a value that is
-    /// missing then.
-    pub(crate) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
-        let can_override = objections.iter().all(Objection::can_be_overridden);
-        Self {
-            objections,
-            ..if can_override {
-                plan()
-            } else {
-                Self::default()
-            }
-        }
-    }
-
-    /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
-    pub fn none(why: impl Into<String>, rule: impl Into<String>, hint: Option<&str>) -> Self {
-        let objection = Rule::Unsupported.permanent(why).limit(rule);
-        let objection = match hint {
-            Some(description) => objection.hint(description),
-            None => objection,
-        };
-        Self::refused(vec![objection])
     }
 }
 

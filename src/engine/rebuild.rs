@@ -1,7 +1,7 @@
 //! The rebuild of a member on empty volumes: the types that engines share.
 
 use super::removal::no_resync;
-use super::{MemberServer, ProbeAnswers, Rejoin};
+use super::{HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
 use crate::plan::{Check, Step, Timeout};
 
@@ -31,7 +31,7 @@ pub struct Rebuild {
     /// Steps before the clone.
     pub before: Vec<Step>,
     /// The helper pod that clones another member onto the new volumes, before this one stops.
-    pub clone: Option<Rejoin>,
+    pub clone: Option<HelperTask>,
     /// What the plan says about these steps.
     pub note: Option<String>,
     /// Steps once the member is ready on its new volumes.

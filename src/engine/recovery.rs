@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::condition::Condition;
 use super::removal::holds_if;
-use super::{MemberServer, ProbeAnswers, Rejoin};
+use super::{HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{ContainerSpec, Objection, PodName, Verdict};
 use crate::plan::{Check, Effect};
 
@@ -26,7 +26,7 @@ pub trait Recovery {
     ///
     /// # Errors
     /// If the place of the data is unknown.
-    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection>;
+    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection>;
 
     /// Finds the position in the report of that pod.
     fn parse_report(&self, report: &str) -> Option<String> {
@@ -84,7 +84,7 @@ impl Survivor {
 #[derive(Default)]
 pub struct Start {
     /// The helper pod that prepares its volumes. A server that runs is stopped for that.
-    pub prepare: Option<Rejoin>,
+    pub prepare: Option<HelperTask>,
     /// The commands once its server responds.
     pub commands: Vec<Effect>,
     /// What the plan says about it.

@@ -4,8 +4,7 @@
 use super::answer::stdout_of;
 use super::probed::{ProbedPod, ProbedPods};
 use super::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    RepairRequest,
+    FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
 };
 use crate::model::{Objection, Rule};
 
@@ -14,11 +13,10 @@ pub(crate) trait Replication: Sized {
     /// See [`ProbedPod::details`].
     type Details;
 
-    fn switchover(switchover: &Switchover<'_, Self>) -> Promotion;
+    /// Parses the answers of all pods.
+    fn read_pods<'a>(answers: &ProbeAnswers<'a>) -> ProbedPods<'a, Self, Self::Details>;
 
-    fn failover(failover: &Failover<'_, Self>) -> Promotion;
-
-    /// Names what has reported this state, for an objection.
+    /// Names the program that has reported this state, for an objection.
     fn reporter(pod: &str) -> String {
         pod.to_owned()
     }
@@ -49,21 +47,32 @@ pub(crate) struct Failover<'a, S: Replication> {
     pub(crate) siblings: Vec<Responding<'a, S>>,
 }
 
-/// Plans a switchover if the old primary responds, and else a failover.
-pub(crate) fn plan<S: Replication>(
+/// Calls `plan` with the states of all members, or refuses if one does not respond.
+pub(crate) fn with_primary<S: Replication, Details: Default>(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,
-    probed_pods: &ProbedPods<'_, S, S::Details>,
-) -> Promotion {
-    let planned = match &request.old_primary {
-        OldPrimary::Healthy(from) => {
-            Switchover::read(answers, request, probed_pods, from).map(|all| S::switchover(&all))
-        }
-        OldPrimary::Failed(failed) => {
-            Failover::read(answers, request, probed_pods, failed).map(|all| S::failover(&all))
-        }
-    };
-    planned.unwrap_or_else(|objection| Promotion::refused(vec![objection]))
+    from: &MemberServer,
+    plan: impl FnOnce(&Switchover<'_, S>) -> Promotion<Details>,
+) -> Promotion<Details> {
+    let probed_pods = S::read_pods(answers);
+    match Switchover::read(answers, request, &probed_pods, from) {
+        Ok(switchover) => plan(&switchover),
+        Err(objection) => Promotion::refused(vec![objection]),
+    }
+}
+
+/// Calls `plan` with the states of the remaining members, or refuses if one does not respond.
+pub(crate) fn without_primary<S: Replication, Details: Default>(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    failed: &FailedPrimary,
+    plan: impl FnOnce(&Failover<'_, S>) -> Promotion<Details>,
+) -> Promotion<Details> {
+    let probed_pods = S::read_pods(answers);
+    match Failover::read(answers, request, &probed_pods, failed) {
+        Ok(failover) => plan(&failover),
+        Err(objection) => Promotion::refused(vec![objection]),
+    }
 }
 
 fn responding<'a, S: Replication>(
@@ -84,7 +93,8 @@ impl<'a, S: Replication> Switchover<'a, S> {
         from: &'a MemberServer,
     ) -> Result<Self, Objection> {
         let read = |member| responding(probed_pods, member);
-        let ((_, primary), (_, candidate)) = (read(from)?, read(&request.candidate)?);
+        let (_, primary) = read(from)?;
+        let (_, candidate) = read(&request.candidate)?;
         let siblings = request
             .siblings
             .iter()
@@ -134,7 +144,7 @@ impl<'a, S: Replication> Failover<'a, S> {
     ) -> Result<Self, Objection> {
         let read = |member| {
             responding(probed_pods, member)
-                .map_err(|one| one.limit("all remaining members must respond"))
+                .map_err(|objection| objection.limit("all remaining members must respond"))
         };
         let (_, candidate) = read(&request.candidate)?;
         let siblings = request
@@ -173,15 +183,12 @@ impl<'a, S: Replication> Failover<'a, S> {
     /// or why there is none.
     pub(crate) fn measured_loss(&self, probe: &str) -> Result<&'a str, String> {
         let failed = self.failed_primary;
-        let probed = self
-            .probed_pods
-            .named(failed.pod.as_str())
-            .filter(|_| failed.server.is_some());
-        stdout_of(
-            self.answers.outputs,
-            probed.ok_or_else(|| failed.why_unmeasurable())?.pod,
-            probe,
-        )
+        match self.probed_pods.named(failed.pod.as_str()) {
+            Some(probed) if failed.server.is_some() => {
+                stdout_of(self.answers.outputs, probed.pod, probe)
+            }
+            Some(_) | None => Err(failed.why_unmeasurable()),
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::migrate::scheduling_conflicts;
-use super::promote::{plan_parts, why_primary_stays};
+use super::promote::{Method, why_primary_stays};
 use super::restart::member::{Replacement, replace};
 use super::restart::{check_stop, is_primary, replicas_of};
 use super::stop::{Disruption, concerns_new_pod};
@@ -309,8 +309,8 @@ fn best_candidate(
         return Err(best.objections);
     }
 
-    let is_exchange =
-        plan_parts(situation, &best.row.pod, &promote).is_ok_and(|parts| parts.exchange.is_some());
+    let method = Method::for_candidate(situation, &best.row.pod, &promote);
+    let is_exchange = matches!(method, Ok(Method::Exchange(_)));
     Ok(Switchover {
         to: best.row.pod,
         is_exchange,

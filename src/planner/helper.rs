@@ -2,7 +2,7 @@
 
 use super::Situation;
 use super::promote::member_server;
-use crate::engine::{Rebuild, RebuildRequest, Rejoin};
+use crate::engine::{HelperTask, Rebuild, RebuildRequest};
 use crate::model::{ContainerName, NodeName, PodName, helper_pod_name};
 use crate::plan::{
     BoundVolume, Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo,
@@ -34,9 +34,9 @@ pub(super) fn steps(
     container: &ContainerName,
     volumes: HelperVolumes,
     node: Option<NodeName>,
-    work: &Rejoin,
+    work: &HelperTask,
 ) -> [Step; 2] {
-    let Rejoin {
+    let HelperTask {
         description,
         operation,
         input,

@@ -44,12 +44,10 @@ pub use migrate::{
 };
 pub use pooler::holds_clients;
 pub use promote::{
-    Candidate, Promote, candidates, has_shard_leaders, is_step_down, lead_shards,
-    measure_data_loss, no_replica, promote, promoted_set, repair, transfer,
+    Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss, no_replica,
+    promote, promoted_set,
 };
-pub use recover::{
-    Position, Source, needs_recovery, objections as recovery_objections, positions, recover,
-};
+pub use recover::{Position, Source, positions};
 pub use resize::{
     ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation,
     resize_containers, storage_notes, usage_probe,

@@ -17,13 +17,15 @@ const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks
 /// whether there is anything to revert.
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
-    let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
-    if let Some(plan) =
-        way_back(run, id.clone(), now).filter(|_| run.irreversible_reason().is_some())
+    if run.irreversible_reason().is_some()
+        && let Some(plan) = way_back(run, id.clone(), now)
     {
         return plan;
     }
-    let (mut steps, mut notes) = (Vec::new(), Vec::new());
+
+    let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
+    let mut steps = Vec::new();
+    let mut notes = Vec::new();
     let is_protected = run
         .plan
         .stage(Stage::Protect)
@@ -38,7 +40,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             // check that the member has its volumes.
             Progress::Waiting if may_restore_claim && is_protected => When::Always,
             Progress::Waiting => continue,
-            // It may or may not have been applied.
+            // The step may or may not have been applied.
             Progress::Began => When::UnlessApplied,
             Progress::Done => When::Always,
         };
@@ -49,24 +51,23 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                 break;
             }
         }
-        steps.extend(step.reversed().map(|reversed| {
-            Step {
-                // `kubectl apply` may have restored the replicas already.
-                when: if matches!(step.effect, Effect::SetReplicas { .. }) {
-                    When::UnlessApplied
-                } else {
-                    when
-                },
-                requires: undo_preconditions(step, when)
-                    .into_iter()
-                    .chain(claims_kept(run, step))
-                    .chain(guards())
-                    .collect(),
-                timeout: step.timeout.max(MIN_STEP_TIMEOUT),
-                ..reversed
-            }
-        }));
+
+        let Some(mut reversed) = step.reversed() else {
+            continue;
+        };
+        // `kubectl apply` may have restored the replicas already.
+        reversed.when = if matches!(step.effect, Effect::SetReplicas { .. }) {
+            When::UnlessApplied
+        } else {
+            when
+        };
+        reversed.requires = undo_preconditions(step, when);
+        reversed.requires.extend(claims_kept(run, step));
+        reversed.requires.extend(guards());
+        reversed.timeout = step.timeout.max(MIN_STEP_TIMEOUT);
+        steps.push(reversed);
     }
+
     // An undo that cannot start the member is refused before it changes anything, so that `resume`
     // remains possible.
     let kept = steps
@@ -75,9 +76,11 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         .find(|check| matches!(check, Check::ClaimsKept(_)))
         .cloned();
     if let Some(first) = steps.first_mut() {
-        first
-            .requires
-            .extend(kept.filter(|kept| !first.requires.contains(kept)));
+        if let Some(kept) = kept
+            && !first.requires.contains(&kept)
+        {
+            first.requires.push(kept);
+        }
         if !run.is_unfinished() {
             first.requires.extend(
                 run.undo_rules()
@@ -87,6 +90,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         }
         notes.extend(run.undo_rules().flat_map(|rules| &rules.notes).cloned());
     }
+
     let last = run.undo_rules().find_map(|rules| rules.finally.as_deref());
     steps.extend(last.map(|step| Step {
         requires: guards().collect(),
@@ -117,59 +121,93 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
 /// [`undo`] needs that pod to cancel the promotion, and a new one cannot start while it is fenced.
 /// Without it there is still the [`way_back`], which loses nothing at this point.
 pub fn promoting_pod(run: &Run) -> Option<&ObjectRef> {
-    let Goal::Exchange { candidate, .. } = &run.plan.goal else {
+    let candidate = WayBack::of(&run.plan)?.candidate;
+    let promotion = run.plan.point_of_no_return()?;
+    if run.progress(promotion) != Progress::Began {
+        return None;
+    }
+    run.plan
+        .steps()
+        .find_map(|step| deleted_pod(step, candidate))
+}
+
+/// The pod of a member, if a step deletes it.
+fn deleted_pod<'s>(step: &'s Step, member: &PodName) -> Option<&'s ObjectRef> {
+    let Effect::DeletePod { pod, .. } = &step.effect else {
         return None;
     };
-    (run.progress(run.plan.point_of_no_return()?) == Progress::Began).then_some(())?;
-    run.plan.steps().find_map(|step| {
-        let Effect::DeletePod { pod, .. } = &step.effect else {
-            return None;
-        };
-        (pod.name == candidate.0).then_some(pod)
-    })
+    (pod.name == member.0).then_some(pod)
+}
+
+/// The parts of an exchange of volumes that its undo needs after the point of no return.
+struct WayBack<'p> {
+    /// The step that returns its own volumes to the primary.
+    rebind: &'p Step,
+    /// The member that gets those volumes otherwise.
+    candidate: &'p PodName,
+    /// The number of the step in which the candidate gets them.
+    closed_by: usize,
+}
+
+impl<'p> WayBack<'p> {
+    fn of(plan: &'p Plan) -> Option<Self> {
+        let rebind = plan
+            .phases
+            .iter()
+            .find_map(|phase| phase.undo.way_back.as_deref())?;
+        let (closed_by, rebinding) = plan.rebindings().last()?;
+        Some(Self {
+            rebind,
+            candidate: &rebinding.member,
+            closed_by,
+        })
+    }
 }
 
 /// Plans the return of a primary to its own volumes in an exchange. The data of the candidate may
 /// have been promoted, and stays fenced.
 pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
-    let Goal::Exchange { candidate, .. } = &run.plan.goal else {
+    let WayBack {
+        rebind,
+        candidate,
+        closed_by,
+    } = WayBack::of(&run.plan)?;
+    if run.progress(closed_by) != Progress::Waiting {
         return None;
-    };
-    let (last, _) = run.plan.rebindings().last()?;
-    let rebind = run
-        .plan
-        .phases
-        .iter()
-        .find_map(|phase| phase.undo.way_back.as_deref());
-    let rebind = rebind.filter(|_| run.progress(last) == Progress::Waiting)?;
-    let is_reverted = |step: &&Step| {
-        !matches!(step.effect, Effect::Fence { .. })
-            && step.effect.members().last() != Some(&candidate.as_str())
-    };
-    let earlier = run
+    }
+
+    // Stop the candidate, and start the primary with its own volumes.
+    let mut steps = Vec::new();
+    for step in run.plan.steps() {
+        if deleted_pod(step, candidate).is_some() {
+            steps.push(Step {
+                requires: Vec::new(),
+                ..step.clone()
+            });
+        }
+    }
+    steps.push(rebind.clone());
+
+    // Revert the preparations of all members but the candidate.
+    let preparations: Vec<&Step> = run
         .plan
         .steps()
         .take(run.plan.point_of_no_return()?)
-        .filter(is_reverted)
-        .collect::<Vec<_>>();
-    let reversals = earlier
-        .into_iter()
-        .rev()
-        .filter_map(Step::reversed)
-        .map(|step| Step {
-            timeout: MIN_STEP_TIMEOUT,
-            ..step
-        });
-    let stop = run.plan.steps().filter(
-        |step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == candidate.0),
-    );
-    let steps = stop
-        .map(|step| Step {
-            requires: Vec::new(),
-            ..step.clone()
-        })
-        .chain([rebind.clone()])
-        .chain(reversals);
+        .collect();
+    for step in preparations.into_iter().rev() {
+        let is_fence = matches!(step.effect, Effect::Fence { .. });
+        let changes_candidate = step.effect.members().last() == Some(&candidate.as_str());
+        if !is_fence
+            && !changes_candidate
+            && let Some(reversed) = step.reversed()
+        {
+            steps.push(Step {
+                timeout: MIN_STEP_TIMEOUT,
+                ..reversed
+            });
+        }
+    }
+
     let rebuild = kubectl(
         "stateful rebuild {} -n {}",
         &[candidate, &run.plan.workload.namespace],
@@ -232,97 +270,103 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
         snapshot
             .volumes
             .iter()
-            .any(|one| one.meta.uid == old.volume.uid && one.phase != "Bound")
+            .any(|volume| volume.meta.uid == old.volume.uid && volume.phase != "Bound")
     };
-    // Such a PVC was replaced together with its data.
+    // A migration replaces a PVC, but keeps its data.
     let is_relocated = |source: &ObjectRef| {
         relocations().any(|(run, (swap, other))| {
             run.progress(swap) == Progress::Done
-                && other.claims.iter().any(|one| one.claim == *source)
+                && other
+                    .claims
+                    .iter()
+                    .any(|relocated| relocated.claim == *source)
         })
     };
-    let own = relocations()
-        .map(|(_, (_, one))| one)
-        .filter(|one| one.member == *member && one.claims.iter().any(is_retained));
-    let sources: Vec<_> = own
-        .flat_map(|one| &one.sources)
-        .filter(|one| !is_relocated(one))
-        .cloned()
-        .collect();
+    let mut sources = Vec::new();
+    for (_, (_, relocation)) in relocations() {
+        if relocation.member == *member && relocation.claims.iter().any(is_retained) {
+            sources.extend(
+                relocation
+                    .sources
+                    .iter()
+                    .filter(|source| !is_relocated(source))
+                    .cloned(),
+            );
+        }
+    }
     match super::checks::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
         Verdict::Fails(Objection { measured: why, .. }) => Some(why),
     }
 }
 
-/// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated
-/// member has not run elsewhere. For a rebuilt member also that its old volume exists, that another
-/// member is the primary, and that it still replicates: it has no data of its own then.
+/// The preconditions of the step that reverts `step`.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
-    let replicas = |check: &&Check| matches!(check, Check::Set(SetHas::Replicas(_)));
-    let replicas_unchanged = step.applied_when.check().filter(replicas);
-    let also_guards_undo = |check: &&Check| {
-        // A failover manager may start a failover of its own while the primary is fenced.
-        matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY)
-            || matches!(
-                check,
-                Check::Volume(_, VolumeIs::Kept)
-                    | Check::Roles(RolesHave::PrimaryOtherThan(_))
-                    | Check::Safe(SafeTo::Empty(_))
-            )
-    };
-    let kept = step.requires.iter().filter(also_guards_undo).cloned();
-    let still_replicating = if when == When::Always {
-        still_replicating(step)
-    } else {
-        Vec::new()
-    };
-    let unused = if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) =
-        (&step.undo, &step.effect)
+    let mut checks = Vec::new();
+
+    // No other user has scaled the StatefulSet.
+    if let Some(replicas @ Check::Set(SetHas::Replicas(_))) = step.applied_when.check() {
+        checks.push(replicas.clone());
+    }
+    // A migrated member has not run with its new volumes.
+    if let Effect::Relocate { relocation, .. } = &step.effect
+        && let Undo::PointOfNoReturn { .. } = step.undo
     {
-        Some(Check::NewVolumesUnused(relocation.clone()))
-    } else if let Effect::Resize(ResizeEffect::Recreate(..)) = &step.effect {
-        Some(Check::Set(SetHas::NoDeletion))
-    } else {
-        None
-    };
+        checks.push(Check::NewVolumesUnused(relocation.clone()));
+    }
+    if let Effect::Resize(ResizeEffect::Recreate(..)) = &step.effect {
+        checks.push(Check::Set(SetHas::NoDeletion));
+    }
     // The controller would replace the outdated pods at once, whatever their roles are.
-    let updated = if let Effect::HoldRollout { set, held: true } = &step.effect {
-        Some(Check::Set(SetHas::UpdatedPods(set.clone())))
-    } else {
-        None
-    };
-    replicas_unchanged
-        .cloned()
-        .into_iter()
-        .chain(unused)
-        .chain(updated)
-        .chain(kept)
-        .chain(still_replicating)
-        .collect()
+    if let Effect::HoldRollout { set, held: true } = &step.effect {
+        checks.push(Check::Set(SetHas::UpdatedPods(set.clone())));
+    }
+
+    checks.extend(
+        step.requires
+            .iter()
+            .filter(|check| also_guards_undo(check))
+            .cloned(),
+    );
+    // A rebuilt member that still replicates has no data of its own.
+    if when == When::Always {
+        checks.extend(still_replicating(step));
+    }
+    checks
+}
+
+/// Whether a precondition of a step is one of its undo, too.
+fn also_guards_undo(check: &Check) -> bool {
+    if let Check::Engine(check) = check {
+        // A failover manager may start a failover of its own while the primary is fenced.
+        return check.code == EngineCheck::REPORTED_AS_PRIMARY;
+    }
+    matches!(
+        check,
+        Check::Volume(_, VolumeIs::Kept)
+            | Check::Roles(RolesHave::PrimaryOtherThan(_))
+            | Check::Safe(SafeTo::Empty(_))
+    )
 }
 
 /// The check before a removed member starts again. Without its own PVC it is a new member. If
 /// another one has lost its PVC, the member may have the last copy of the data, and would discard
 /// it in a resync.
 fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
-    let is_deleted = |planned: &ObjectRef| {
-        let deletes = |step: &Step| matches!(&step.effect, Effect::DeleteClaim { claim, .. } if claim.uid == planned.uid);
-        run.plan
-            .steps()
-            .enumerate()
-            .any(|(index, step)| deletes(step) && run.progress(index) == Progress::Done)
-    };
-    let claims = || {
-        run.plan
-            .claims
-            .iter()
-            .filter(|claim| !is_deleted(claim))
-            .cloned()
-            .collect()
-    };
-    matches!(step.effect, Effect::SetReplicas { from, to } if to < from)
-        .then(|| Check::ClaimsKept(claims()))
+    let is_scale_down = matches!(step.effect, Effect::SetReplicas { from, to } if to < from);
+    if !is_scale_down {
+        return None;
+    }
+
+    let mut claims = run.plan.claims.clone();
+    for (index, step) in run.plan.steps().enumerate() {
+        if let Effect::DeleteClaim { claim: deleted, .. } = &step.effect
+            && run.progress(index) == Progress::Done
+        {
+            claims.retain(|claim| claim.uid != deleted.uid);
+        }
+    }
+    Some(Check::ClaimsKept(claims))
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they
@@ -368,10 +412,14 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
             .stage(Stage::SwapBack)
             .is_some_and(|(_, relocation)| !relocation.empty);
     let has_way_back = undo.rebindings().next().is_some();
-    let is_decided = can_return
-        && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current))
-        || has_way_back && undo.volume == Some(VolumeChoice::Old);
-    let why = run.irreversible_reason().filter(|_| !is_decided)?;
+    if can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current)) {
+        return None;
+    }
+    if has_way_back && undo.volume == Some(VolumeChoice::Old) {
+        return None;
+    }
+
+    let why = run.irreversible_reason()?;
     let past = format!("run {} is past its point of no return", run.plan.id);
     let refuse = |measured: String| Rule::Irreversible.permanent(measured);
     // Text from a journal is never a hint.
@@ -424,29 +472,23 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
 
 /// The reasons against an undo that its journal shows.
 pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
-    let risks = run
-        .undo_rules()
-        .flat_map(|rules| &rules.risks)
-        .map(|(rule, why)| {
-            // Text from a journal is never a hint.
-            let conditions = [
-                (Rule::OldRole, "if it was a replica"),
-                (Rule::NotPromoted, "if no election is under way"),
-            ];
-            let condition = conditions
-                .into_iter()
-                .find(|(of, _)| of == rule)
-                .map_or("to discard the newer data of the replicas", |(_, text)| {
-                    text
-                });
-            rule.permanent(why).hint(condition)
-        });
-    let is_futile = undo.phases.is_empty() && !undo.notes.is_empty();
-    risks
-        .chain(
-            is_futile.then(|| {
-                Rule::Irreversible.permanent(Text::join(&undo.notes, "; ").without_flags())
-            }),
-        )
-        .collect()
+    let mut objections = Vec::new();
+    for (rule, why) in run.undo_rules().flat_map(|rules| &rules.risks) {
+        // A journal may be forged, so its text is never shown as a fix.
+        let condition = if *rule == Rule::OldRole {
+            "if it was a replica"
+        } else if *rule == Rule::NotPromoted {
+            "if no election is under way"
+        } else {
+            "to discard the newer data of the replicas"
+        };
+        objections.push(rule.permanent(why).hint(condition));
+    }
+
+    // The notes then list the steps that cannot be undone, and there are no others.
+    if undo.phases.is_empty() && !undo.notes.is_empty() {
+        objections
+            .push(Rule::Irreversible.permanent(Text::join(&undo.notes, "; ").without_flags()));
+    }
+    objections
 }

@@ -114,6 +114,20 @@ fn situation(snapshot: &Snapshot) -> Situation<'_> {
     Situation::new(snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap()
 }
 
+fn plan_repair(snapshot: &Snapshot, to: &str, request: &Promote) -> Result<Plan, planner::Refusal> {
+    let situation = situation(snapshot);
+    let choice = planner::choose_method(&situation, Some(&to.into()), request)?;
+    let planner::Choice::Method(repair) = choice else {
+        panic!("{to} needs no repair")
+    };
+    repair.plan(
+        &situation,
+        request,
+        RunId("two".to_owned()),
+        snapshot.taken_at,
+    )
+}
+
 fn plan(cluster: &FakeCluster, command: Command) -> Plan {
     let snapshot = cluster.snapshot();
     let situation = situation(&snapshot);
@@ -504,17 +518,10 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
             cluster.world.borrow_mut().act(Act::Promote(to));
             cluster.world.borrow_mut().act(Act::Recover);
             let snapshot = cluster.snapshot();
-            let (to, id) = (format!("db-{to}").into(), RunId("two".to_owned()));
-            let repair = planner::repair(
-                &situation(&snapshot),
-                &to,
-                &Promote::default(),
-                None,
-                id,
-                snapshot.taken_at,
-            );
+            let to = format!("db-{to}");
+            let repair = plan_repair(&snapshot, &to, &Promote::default());
             assert_eq!(
-                start(&cluster, &repair.unwrap().unwrap()).await,
+                start(&cluster, &repair.unwrap()).await,
                 End::Done,
                 "{before:?}, {steps} steps, {to}"
             );
@@ -549,24 +556,15 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     let mut snapshot = cluster.snapshot();
     snapshot.pods.retain(|pod| pod.meta.name != "db-1");
     let repair = |request: Promote| {
-        let (id, request) = (
-            RunId("two".to_owned()),
-            Promote {
-                last_fencing: Some(abandoned.clone()),
-                ..request
-            },
-        );
-        planner::repair(
-            &situation(&snapshot),
-            &"db-2".into(),
-            &request,
-            Some(&abandoned),
-            id,
-            snapshot.taken_at,
-        )
+        let request = Promote {
+            last_fencing: Some(abandoned.clone()),
+            abandoned: Some(abandoned.clone()),
+            ..request
+        };
+        plan_repair(&snapshot, "db-2", &request)
     };
     let refusal = repair(Promote::default())
-        .map(|plan| plan.map(|plan| plan.summary))
+        .map(|plan| plan.summary)
         .unwrap_err();
     assert!(
         refusal.objections[0]

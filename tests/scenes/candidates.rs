@@ -562,3 +562,70 @@ fn a_replica_is_not_safe_to_stop_if_its_template_may_restore_the_earlier_roles()
     );
     assert!(!may_reset());
 }
+
+#[test]
+fn two_different_members_to_promote_are_an_error() {
+    let scene = postgres();
+    for names in [
+        &["db-2", "--to", "db-1"][..],
+        &["db", "db-2", "--to", "1"],
+        &["db-2", "db-1"],
+    ] {
+        let output = scene
+            .run(&[&["promote", "--yes"], names].concat())
+            .expect_exit(2);
+        assert!(
+            output.contains("both db-2 and db-1 are named"),
+            "{output:?}"
+        );
+    }
+    assert_eq!(scene.changes(), [""; 0]);
+    scene
+        .run(&["promote", "db-1", "--to", "1", "--dry-run"])
+        .expect_exit(0);
+}
+
+#[test]
+fn flags_also_count_if_the_member_is_the_primary_already() {
+    let scene = postgres();
+    let keep = |flags: &[&str]| scene.run(&[&["promote", "db-0", "--dry-run"], flags].concat());
+    assert!(
+        keep(&["--expected-primary", "0"])
+            .expect_exit(0)
+            .contains("nothing to do")
+    );
+    assert!(
+        keep(&["--expected-primary", "1"])
+            .expect_exit(4)
+            .contains("db-0 is the primary")
+    );
+    assert!(
+        keep(&["--verify-write"])
+            .expect_exit(0)
+            .contains("test a write through db-rw")
+    );
+}
+
+#[test]
+fn a_write_is_tested_through_the_service_that_the_plan_redirects() {
+    let scene = postgres();
+    let tests_service = |to: &str| {
+        scene
+            .run(&["promote", to, "--verify-write", "--dry-run"])
+            .expect_exit(0)
+            .contains("test a write through db-rw")
+    };
+    assert!(tests_service("db-1"), "a switchover");
+    let selector = json!({"statefulset.kubernetes.io/pod-name": "db-2"});
+    scene.patch("services/db-rw", json!({"spec": {"selector": selector}}));
+    assert!(tests_service("db-0"), "a repair");
+}
+
+#[test]
+fn a_failover_refuses_a_limit_of_the_lag_and_has_a_plan_without_it() {
+    let scene = postgres();
+    scene.exec(|_, call| crate::promotions::postgres_answer(call, &[0]));
+    let refusal = dry_run(&scene, &["--failover", "--max-lag", "16Mi"]).expect_exit(4);
+    assert!(refusal.contains("omit --max-lag"), "{refusal:?}");
+    dry_run(&scene, &["--failover"]).expect_exit(0);
+}

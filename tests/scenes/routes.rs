@@ -284,3 +284,26 @@ fn data_on_a_plain_pvc_is_not_exchanged() {
     );
     assert_eq!(scene.changes(), [""; 0]);
 }
+
+#[test]
+fn the_suggested_size_makes_the_volume_of_a_candidate_large_enough() {
+    let scene = without_write_service(postgres());
+    let mut templates = scene.object("statefulsets/db")["spec"]["volumeClaimTemplates"].take();
+    templates[0]["spec"]["resources"]["requests"]["storage"] = json!("500G");
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"volumeClaimTemplates": templates}}),
+    );
+    let class = format!("storageclasses/{}", scene.names("storageclasses")[0]);
+    scene.patch(&class, json!({"allowVolumeExpansion": true, "parameters": {"expansion": "online"}}));
+
+    let refusal = scene.run(&["promote", "db-1", "--dry-run"]).expect_exit(4);
+    assert!(
+        refusal.contains("`kubectl stateful resize db --size 500G -n shop`"),
+        "{refusal:?}"
+    );
+    scene
+        .run(&["resize", "db", "--size", "500G", "--yes"])
+        .expect_exit(0);
+    assert_exchanges(&scene, &["--to", "1"], "no Service leads only to db-0");
+}

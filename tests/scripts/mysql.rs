@@ -520,7 +520,13 @@ fn failover(fixture: &'static Fixture) {
     fail_primary(&set, 0);
     let promotion = set.plan_failover(0, 1);
     assert_eq!(
-        promotion.loss.as_ref().unwrap().transactions,
+        promotion
+            .details
+            .unreplicated
+            .loss
+            .as_ref()
+            .unwrap()
+            .transactions,
         Known::Value(0)
     );
     let rejoin = set.run_failover(0, &promotion).unwrap();
@@ -595,7 +601,13 @@ fn failover_with_data_loss(fixture: &'static Fixture) {
     fail_primary(&set, 2);
     let promotion = set.plan_failover(0, 1);
     assert_eq!(
-        promotion.loss.as_ref().unwrap().transactions,
+        promotion
+            .details
+            .unreplicated
+            .loss
+            .as_ref()
+            .unwrap()
+            .transactions,
         Known::Value(2)
     );
     let rejoin = set.run_failover(0, &promotion).unwrap();

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use kubectl_stateful::engine::{DataLoss, Promotion, SwitchoverPath};
+use kubectl_stateful::engine::{DataLoss, FailoverDetails, Promotion, SwitchoverPath};
 use kubectl_stateful::model::{Known, Outcome, Role};
 use kubectl_stateful::plan::{Effect, HELPER_INPUT};
 
@@ -363,8 +363,8 @@ fn fail_primary(set: &StatefulSet, ordinal: usize) {
     set.pods[ordinal].sh("kill -STOP $(cat /server)");
 }
 
-fn data_loss(promotion: &Promotion) -> DataLoss {
-    promotion.loss.clone().unwrap()
+fn data_loss(promotion: &Promotion<FailoverDetails>) -> DataLoss {
+    promotion.details.unreplicated.loss.clone().unwrap()
 }
 
 #[test]

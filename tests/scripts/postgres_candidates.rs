@@ -134,7 +134,7 @@ fn the_write_pause_includes_the_return_of_the_only_synchronous_standby() {
         "{}",
         promotion.summary
     );
-    let blocked = &promotion.after[..promotion.steps_until_commits];
+    let blocked = &promotion.after[..promotion.details.steps_until_commits];
     set.run_steps(
         promotion
             .before
@@ -157,9 +157,7 @@ fn the_write_pause_includes_the_return_of_the_only_synchronous_standby() {
 fn a_failover_from_a_primary_that_still_streams_is_refused() {
     let set = start_with_data();
     set.pods[0].sh("kill -STOP $(cat /server)");
-    let objections = set
-        .promotion(0, 1, set.failed_primary(0), SwitchoverPath::Auto)
-        .objections;
+    let objections = set.failover(0, 1).objections;
     assert!(
         objections
             .iter()

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kubectl_stateful::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin,
-    Removal, RemovalRequest, SwitchoverPath,
+    FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers, Promotion,
+    PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails, SwitchoverPath,
 };
 use kubectl_stateful::model::{
     Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
@@ -140,18 +140,18 @@ impl StatefulSet {
         from: usize,
         to: usize,
         path: SwitchoverPath,
-    ) -> Promotion {
-        self.plan_promotion(from, to, &OldPrimary::Healthy(self.server(from)), path)
+    ) -> Promotion<SwitchoverDetails> {
+        without_objections(|| self.switchover(from, to, path))
     }
 
     /// Plans a failover.
     #[track_caller]
-    pub(crate) fn plan_failover(&self, from: usize, to: usize) -> Promotion {
-        self.plan_promotion(from, to, &self.failed_primary(from), SwitchoverPath::Auto)
+    pub(crate) fn plan_failover(&self, from: usize, to: usize) -> Promotion<FailoverDetails> {
+        without_objections(|| self.failover(from, to))
     }
 
-    /// A primary that does not respond, on a ready node.
-    pub(crate) fn failed_primary(&self, from: usize) -> OldPrimary {
+    /// Plans a failover once, from a primary on a ready node.
+    pub(crate) fn failover(&self, from: usize, to: usize) -> Promotion<FailoverDetails> {
         let server = self.server(from);
         let failed = FailedPrimary {
             pod: server.name(),
@@ -162,7 +162,10 @@ impl StatefulSet {
             node_ready: true,
             former_node: None,
         };
-        OldPrimary::Failed(failed)
+        let request = self.request(from, to, SwitchoverPath::Auto);
+        let outputs = self.probe_with_loss(from, &OldPrimary::Failed(failed.clone()), &request);
+        let plan = self.engine.promotion_methods().failover.unwrap();
+        self.read(&outputs, |answers| plan(answers, &request, &failed))
     }
 
     /// Waits until the switchover from the first member to the second is refused with an objection
@@ -170,14 +173,7 @@ impl StatefulSet {
     #[track_caller]
     pub(crate) fn refusal(&self, word: &str) -> String {
         eventually("a refusal", || {
-            let objections = self
-                .promotion(
-                    0,
-                    1,
-                    OldPrimary::Healthy(self.server(0)),
-                    SwitchoverPath::Auto,
-                )
-                .objections;
+            let objections = self.switchover(0, 1, SwitchoverPath::Auto).objections;
             let found = objections
                 .iter()
                 .find(|objection| objection.rule.code() == word);
@@ -187,39 +183,26 @@ impl StatefulSet {
         })
     }
 
-    /// Plans a promotion. Waits until the engine has no objections.
-    #[track_caller]
-    fn plan_promotion(
+    /// Plans a switchover once.
+    fn switchover(
         &self,
         from: usize,
         to: usize,
-        old_primary: &OldPrimary,
         path: SwitchoverPath,
-    ) -> Promotion {
-        eventually("a promotion without objections", || {
-            let promotion = self.promotion(from, to, old_primary.clone(), path);
-            if promotion.objections.is_empty() {
-                Ok(promotion)
-            } else {
-                Err(format!("{:?}", promotion.objections))
-            }
-        })
+    ) -> Promotion<SwitchoverDetails> {
+        let primary = self.server(from);
+        let request = self.request(from, to, path);
+        let outputs = self.probe_with_loss(from, &OldPrimary::Healthy(primary.clone()), &request);
+        let plan = self.engine.promotion_methods().switchover.unwrap();
+        self.read(&outputs, |answers| plan(answers, &request, &primary))
     }
 
-    /// Plans a promotion once.
-    pub(crate) fn promotion(
-        &self,
-        from: usize,
-        to: usize,
-        old_primary: OldPrimary,
-        path: SwitchoverPath,
-    ) -> Promotion {
-        let request = PromotionRequest {
+    fn request(&self, from: usize, to: usize, path: SwitchoverPath) -> PromotionRequest<'_> {
+        PromotionRequest {
             exchange: None,
             proxy: None,
             workload: &self.workload,
             candidate: self.server(to),
-            old_primary,
             siblings: (0..self.models.len())
                 .filter(|one| ![from, to].contains(one))
                 .map(|one| self.server(one))
@@ -229,17 +212,29 @@ impl StatefulSet {
             unreachable: Vec::new(),
             restart_is_safe: true,
             accepted_loss: None,
-            verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
             replace_pod: None,
-        };
+        }
+    }
+
+    /// Runs the probes of all members, and the one that measures the data loss.
+    fn probe_with_loss(
+        &self,
+        from: usize,
+        old_primary: &OldPrimary,
+        request: &PromotionRequest<'_>,
+    ) -> Vec<ProbeOutput> {
         let mut outputs = self.run_probes();
         if let Some(probe) = self.read(&outputs, |answers| {
-            (self.engine.promoter.as_ref()?.measure_data_loss)(answers, &request)
+            (self.engine.promoter.as_ref()?.measure_data_loss)(
+                answers,
+                old_primary,
+                &request.candidate,
+            )
         }) {
             outputs.push(self.start_probe(from, &probe)());
         }
-        self.read(&outputs, |answers| self.engine.promotion(answers, &request))
+        outputs
     }
 
     /// Plans a switchover and runs all its steps.
@@ -250,28 +245,35 @@ impl StatefulSet {
             fence,
             promote,
             after,
-            verify_write,
             ..
         } = self.plan_switchover(from, to, path);
-        self.run_steps(
-            [&before, &fence, &promote, &after]
-                .into_iter()
-                .flatten()
-                .chain(&verify_write),
-        );
+        self.run_steps([&before, &fence, &promote, &after].into_iter().flatten());
+        if let Some(test_write) = self.engine.promotion_methods().test_write {
+            let step = self.read(&self.run_probes(), |answers| {
+                test_write(answers, &self.server(to), &self.fixture.host(to))
+            });
+            self.run_steps([&step]);
+        }
     }
 
     /// Runs the steps of a failover, and deletes the pod of the failed primary as the planner does:
     /// before the promotion, unless a failover manager fences it. Returns how the failed primary
     /// rejoins.
     #[track_caller]
-    pub(crate) fn run_failover(&mut self, from: usize, promotion: &Promotion) -> Option<Rejoin> {
+    pub(crate) fn run_failover(
+        &mut self,
+        from: usize,
+        promotion: &Promotion<FailoverDetails>,
+    ) -> Option<HelperTask> {
         self.run_steps(&promotion.before);
-        if promotion.rejoins_when.is_none() {
+        if !matches!(promotion.details.rejoin, Some(Rejoin::ByFailoverManager(_))) {
             self.pods[from].kill();
         }
         self.run_steps(promotion.promote.iter().chain(&promotion.after));
-        promotion.rejoin.clone()
+        let Some(Rejoin::PrepareVolumes(task)) = promotion.details.rejoin.clone() else {
+            return None;
+        };
+        Some(*task)
     }
 
     /// Runs steps. Waits for the required checks before each step, and for the ensured checks after
@@ -445,7 +447,7 @@ impl StatefulSet {
 
     /// Runs the command of a rejoin in a helper pod on the volume of the failed member, then starts
     /// the member again. Returns the output of the command.
-    pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &Rejoin) -> Result<String, String> {
+    pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &HelperTask) -> Result<String, String> {
         self.pods[ordinal].kill();
         let input = rejoin.input.as_ref().expect("an input");
         let input = run_with_retries(self.pod(&input.pod), &argv(&input.operation), "")?;
@@ -501,4 +503,17 @@ pub(crate) fn stdout_of(answer: Answer) -> Result<String, String> {
         } => Err(format!("exit code {exit_code}: {stderr}")),
         Answer::Failed(why) => Err(why),
     }
+}
+
+/// Plans a promotion again and again, until the engine has no objections.
+#[track_caller]
+fn without_objections<Details>(plan: impl Fn() -> Promotion<Details>) -> Promotion<Details> {
+    eventually("a promotion without objections", || {
+        let promotion = plan();
+        if promotion.objections.is_empty() {
+            Ok(promotion)
+        } else {
+            Err(format!("{:?}", promotion.objections))
+        }
+    })
 }

@@ -1,7 +1,7 @@
 //! Redis: switchover and failover with and without Sentinel, rejoin of a failed master, removal of
 //! a replica.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine::{Promotion, Rejoin, SwitchoverDetails, SwitchoverPath};
 use kubectl_stateful::model::Outcome;
 use kubectl_stateful::plan::{Effect, Undo};
 
@@ -210,7 +210,7 @@ fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
 
 fn fence_once(
     set: &StatefulSet,
-    promotion: &kubectl_stateful::engine::Promotion,
+    promotion: &Promotion<SwitchoverDetails>,
 ) -> Result<String, Outcome> {
     let Effect::Command { operation, .. } = &promotion.fence[0].effect else {
         panic!("{:?}", promotion.fence)
@@ -311,7 +311,10 @@ fn failed_master_without_a_persistent_configuration_becomes_a_replica() {
     let promotion = set.plan_failover(0, 1);
     assert!(set.run_failover(0, &promotion).is_none());
     set.restart(0);
-    set.run_steps(&promotion.demote_on_return);
+    let Some(Rejoin::DemoteOnReturn(demote)) = promotion.details.rejoin else {
+        panic!("no step")
+    };
+    set.run_steps([&*demote]);
     set.wait_until_all_replicate_from(1);
 }
 

@@ -186,9 +186,18 @@ impl Rolling<'_> {
         let storage = &self.restart.rolling.storage;
         let kind = self.restart.rolling.kind;
         let plan = if let Action::Switchover { from, to: Some(to) } = action {
-            let source = (self.input, self.criteria);
             let request = self.restart.switchover(from);
-            Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
+            Some(
+                plan_promotion(
+                    self.change,
+                    self.input,
+                    self.criteria,
+                    &request,
+                    snapshot.clone(),
+                    to,
+                )
+                .await?,
+            )
         } else if let Action::Recreate = action
             && let Some(storage) = storage
         {

@@ -163,7 +163,8 @@ impl Member<'_> {
     ) -> Result<Plan, Failure> {
         promote::plan_promotion(
             self.change,
-            (self.input, self.criteria),
+            self.input,
+            self.criteria,
             &promote::default_switchover(self.pod),
             snapshot,
             to,

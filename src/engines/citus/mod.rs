@@ -168,7 +168,7 @@ pub(super) const ENGINE: Engine = Engine {
     ),
     promoter: Some(Promoter {
         measure_data_loss: postgres::measure_data_loss,
-        ..Promoter::new(promotion::promotion, 5432)
+        ..Promoter::new(promotion::METHODS, 5432)
     }),
     role_probes: &[postgres::PROBE_ID, ID],
     console: postgres::ENGINE.console,

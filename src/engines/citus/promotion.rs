@@ -5,7 +5,7 @@ use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use super::removal::{NodeCheck, NodeState};
 use super::{NodeList, metadata};
 use crate::engine::condition::Condition;
-use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{ProbeAnswers, Promotion, PromotionMethods, PromotionRequest};
 use crate::engines::postgres;
 use crate::model::{Rule, is_at};
 use crate::plan::{Step, Timeout, Undo};
@@ -13,10 +13,31 @@ use crate::plan::{Step, Timeout, Undo};
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
 const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
 
-/// Plans the promotion of a standby to the primary of its group.
-pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    let mut promotion = postgres::ENGINE.promotion(answers, request);
-    match update_node_list(answers, request) {
+/// The methods of PostgreSQL. After an exchange of volumes, the primary still has its host name.
+pub(super) const METHODS: PromotionMethods = PromotionMethods {
+    switchover: Some(|answers, request, from| {
+        let promotion = postgres::plan_switchover(answers, request, from);
+        with_node_list(promotion, answers, request, &from.pod.name)
+    }),
+    election: Some(|answers, request, from| {
+        let promotion = postgres::plan_election(answers, request, from);
+        with_node_list(promotion, answers, request, &from.pod.name)
+    }),
+    failover: Some(|answers, request, failed| {
+        let promotion = postgres::plan_failover(answers, request, failed);
+        with_node_list(promotion, answers, request, failed.pod.as_str())
+    }),
+    ..postgres::METHODS
+};
+
+/// Adds the step that replaces the old primary `from` in `pg_dist_node`.
+fn with_node_list<Details>(
+    mut promotion: Promotion<Details>,
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    from: &str,
+) -> Promotion<Details> {
+    match update_node_list(answers, request, from) {
         Ok(Some(step)) if !promotion.promote.is_empty() => {
             promotion
                 .notes
@@ -43,12 +64,10 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 fn update_node_list(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,
+    from: &str,
 ) -> Result<Option<Step>, String> {
-    let (candidate, to) = (&request.candidate, &request.candidate.pod.name);
-    let from = match &request.old_primary {
-        OldPrimary::Healthy(member) => member.pod.name.as_str(),
-        OldPrimary::Failed(failed) => failed.pod.as_str(),
-    };
+    let candidate = &request.candidate;
+    let to = &candidate.pod.name;
     let probed_pods = answers.parse(NodeList::read);
     let probed = probed_pods.named(to).ok_or("pod not found")?;
     let (pod, list) = (probed.pod, metadata(probed)?);

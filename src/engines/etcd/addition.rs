@@ -13,8 +13,8 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Definition;
 use crate::engine::removal::{holds_if, no_resync, observed_undo};
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
-    Rejoin,
+    Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
+    RebuildRequest,
 };
 use crate::model::{Objection, PodName, Rule, Verdict, Workload, is_at};
 use crate::plan::{Check, Effect, Step, Timeout, Undo, When};
@@ -147,7 +147,7 @@ impl<'a> Newcomer<'a> {
 
     /// The helper pod. etcd compares its initial cluster with the member list, which by then has
     /// the members that the plan adds first.
-    fn join(&self) -> Result<Rejoin, Objection> {
+    fn join(&self) -> Result<HelperTask, Objection> {
         let container = self
             .workload
             .template
@@ -187,7 +187,7 @@ impl<'a> Newcomer<'a> {
             .into_iter()
             .chain(peers.iter().map(String::as_str))
             .collect();
-        Ok(Rejoin::alone(
+        Ok(HelperTask::alone(
             "make the new volume that of this learner, in a helper pod".to_owned(),
             JOIN.with(&arguments),
         ))

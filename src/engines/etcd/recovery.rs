@@ -8,7 +8,7 @@ use super::client::{self, FORCE_NEW_CLUSTER, READ_POSITION, UPDATE_PEER_URL};
 use super::topology::{member_list, read_pods};
 use crate::engine::recovery::numbers;
 use crate::engine::voting_group::is_majority;
-use crate::engine::{DataPlace, ProbeAnswers, Recovery, Rejoin, Start, Survivor};
+use crate::engine::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Rule};
 
 /// A position is the index of the last entry that a member knows to be committed. A forced cluster
@@ -34,8 +34,8 @@ impl Recovery for Etcd {
         ))
     }
 
-    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection> {
-        Ok(Rejoin::reading(
+    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection> {
+        Ok(HelperTask::reading(
             member,
             READ_POSITION.with(&[data_directory(place.container)?, member.as_str()]),
         ))
@@ -73,7 +73,7 @@ impl Recovery for Etcd {
         );
         let commands = Vec::from_iter(newest.is_exchanged().then_some(update));
         Ok(Start {
-            prepare: Some(Rejoin::alone(description, force)),
+            prepare: Some(HelperTask::alone(description, force)),
             commands,
             note: None,
         })

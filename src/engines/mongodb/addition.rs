@@ -7,8 +7,8 @@ use super::recovery::{has_lost_vote, restore_vote};
 use super::removal::MemberState;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
-    Rejoin,
+    Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
+    RebuildRequest,
 };
 use crate::model::{Objection, Rule};
 use crate::plan::{Step, Timeout, Undo};
@@ -35,7 +35,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     let description =
         "make the new volume that of an empty member of the replica set, in a helper pod"
             .to_owned();
-    let seed = Rejoin::alone(
+    let seed = HelperTask::alone(
         description,
         SEED.with(&[answer.hello.set_name.as_deref().unwrap_or_default()]),
     );
@@ -56,7 +56,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
                 Rebuild::TIMEOUT,
             )
         });
-    let clone = Some(Rejoin {
+    let clone = Some(HelperTask {
         input: Some(primary.process(DESCRIBE.with(&[]))),
         ..seed
     });

@@ -6,7 +6,7 @@ use super::operations::{FORCE, READ_POSITION, RESTORE_VOTE};
 use super::{Answer, ConfiguredMember, OplogPosition};
 use crate::engine::recovery::numbers;
 use crate::engine::voting_group::is_majority;
-use crate::engine::{DataPlace, MemberServer, ProbeAnswers, Recovery, Rejoin, Start, Survivor};
+use crate::engine::{DataPlace, HelperTask, MemberServer, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{Objection, PodName};
 use crate::plan::Effect;
 
@@ -57,8 +57,11 @@ impl Recovery for ReplicaSet {
         Some(format!("term {}, {t}:{i}", optime.term?))
     }
 
-    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection> {
-        Ok(Rejoin::reading(member, READ_POSITION.with(&place.mounts)))
+    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection> {
+        Ok(HelperTask::reading(
+            member,
+            READ_POSITION.with(&place.mounts),
+        ))
     }
 
     fn includes(&self, one: &str, other: &str) -> bool {

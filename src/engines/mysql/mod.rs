@@ -79,7 +79,7 @@ pub(super) const MYSQL: Engine = Engine {
             is_active: promotion::is_group,
             ..FailoverManager::NONE
         },
-        ..Promoter::new(promotion::promotion, 3306)
+        ..Promoter::new(promotion::METHODS, 3306)
     }),
     recovery: recovery::recovery,
     role_probes: &[server::ID],

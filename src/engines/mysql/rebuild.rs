@@ -5,7 +5,7 @@ use super::operations;
 use super::probed_pod::ProbedPods;
 use super::promotion::steps;
 use super::server::Server;
-use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
+use crate::engine::{HelperTask, MemberServer, ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::Authority;
 
 /// Plans the rebuild of a member. In a group, its template must make it join.
@@ -30,7 +30,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
 }
 
 /// Galera fills a member by itself, once that knows that it has to join.
-fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Rejoin> {
+fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<HelperTask> {
     let probed_pods = answers.parse(Server::read);
     let serves = |member: &&MemberServer| {
         probed_pods
@@ -40,9 +40,9 @@ fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Opti
     let description =
         "make the new volume that of an empty member of the cluster, in a helper pod".to_owned();
     let input = Some(steps::helper_input(request.servers.iter().find(serves)?));
-    Some(Rejoin {
+    Some(HelperTask {
         input,
-        ..Rejoin::alone(description, operations::SEED_GALERA.with(&[]))
+        ..HelperTask::alone(description, operations::SEED_GALERA.with(&[]))
     })
 }
 
@@ -123,7 +123,7 @@ fn clone(
         (false, true) => operations::CLONE_WRITABLE,
         (false, false) => operations::CLONE,
     };
-    let clone = Rejoin {
+    let clone = HelperTask {
         description: format!(
             "load a dump of {} onto the new volume in a helper pod",
             primary.pod.name

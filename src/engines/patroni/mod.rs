@@ -54,7 +54,7 @@ pub(super) const ENGINE: Engine = Engine {
             overrules_operator,
             ..FailoverManager::NONE
         },
-        ..Promoter::new(promotion::promotion, 5432)
+        ..Promoter::new(promotion::METHODS, 5432)
     }),
     role_probes: &[postgres::PROBE_ID],
     console: postgres::ENGINE.console,

@@ -5,8 +5,8 @@ use super::operations::{CLONE, CONNINFO};
 use super::promotion::{Address, create_slots, replicate_from, streams_from};
 use super::topology::{ProbedPods, read_pods};
 use crate::engine::{
-    Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, Rebuild, RebuildRequest,
-    Rejoin,
+    Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
+    RebuildRequest,
 };
 use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid};
 use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
@@ -190,7 +190,7 @@ fn clone(
             .chain([temporary.clone()])
             .collect::<Vec<_>>(),
     );
-    let clone = Rejoin {
+    let clone = HelperTask {
         description: format!(
             "clone {} onto the new volume in a helper pod (pg_basebackup)",
             primary.pod.name

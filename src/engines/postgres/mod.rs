@@ -30,7 +30,8 @@ use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload}
 #[cfg(test)]
 pub(super) use promotion::PROMOTION_PROBES;
 pub(super) use promotion::{
-    Failover, PromotionCheck, check_unlogged_tables, describe_data_loss, measure_data_loss,
+    Failover, METHODS, PromotionCheck, check_unlogged_tables, describe_data_loss,
+    measure_data_loss, plan_election, plan_failover, plan_switchover,
 };
 pub(super) use recognise::container;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
@@ -62,7 +63,7 @@ pub(super) const ENGINE: Engine = Engine {
         manager: promotion::repmgr::MANAGER,
         saved_as_primary,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
-        ..Promoter::new(promotion::promotion, 5432)
+        ..Promoter::new(METHODS, 5432)
     }),
     role_probes: &[PROBE_ID],
     console: |_, _, words| Some(console_argv(CONSOLE, words)),

@@ -67,7 +67,7 @@ pub(super) const ENGINE: Engine = Engine {
         unsaved_role: promotion::unsaved_role,
         why_primary_stays: promotion::why_master_stays,
         saved_as_primary: promotion::saved_as_master,
-        ..Promoter::new(promotion::promotion, 6379)
+        ..Promoter::new(promotion::METHODS, 6379)
     }),
     role_probes: &[probe::ID],
     console: |_, _, words| Some(console_argv(CONSOLE, &[&["server"], words].concat())),

@@ -6,7 +6,7 @@ use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster, read_pods};
 use crate::engine::removal::no_resync;
-use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest, Rejoin};
+use crate::engine::{HelperTask, ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Known, Member, Objection, PodName};
 use crate::plan::{Check, Step, Undo};
 
@@ -77,7 +77,7 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
             ..Rebuild::default()
         });
     };
-    let clone = Rejoin {
+    let clone = HelperTask {
         description: format!(
             "configure the new volume for a replica of {}, in a helper pod",
             master.pod.name

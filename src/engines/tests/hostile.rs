@@ -148,7 +148,7 @@ fn modify_output(
 }
 
 /// Makes a snapshot with the scene's pods and all other resources of their StatefulSet.
-fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
+pub(super) fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
     let first = scene.pods[0].meta.name.clone();
     let (set, ordinal) = first.rsplit_once('-').expect("names end in ordinals");
     let ordinal: u32 = ordinal.parse().expect("an ordinal");

@@ -6,6 +6,7 @@ mod hostile;
 mod operations;
 #[cfg(target_os = "linux")]
 pub(crate) mod programs;
+mod promotion_flags;
 mod scenes;
 mod secrets;
 mod shellcheck;
@@ -14,7 +15,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
-use crate::engine::{Maintenance, ProbeAnswers, Promotion, Removal, RemovalRequest, blockers};
+use crate::engine::{
+    FailoverDetails, HelperTask, Maintenance, ProbeAnswers, Promotion, Rejoin, Removal,
+    RemovalRequest, blockers,
+};
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict,
 };
@@ -727,9 +731,19 @@ fn servers_are_distinguished_from_tools_by_their_images() {
 }
 
 /// Applies `--allow data-loss`: in most recordings, the replicas are connected.
-pub(crate) fn allow_running(mut promotion: Promotion) -> Promotion {
+pub(crate) fn allow_running(
+    mut promotion: Promotion<FailoverDetails>,
+) -> Promotion<FailoverDetails> {
     promotion
         .objections
         .retain(|objection| objection.rule != Rule::PrimaryRunning);
     promotion
+}
+
+/// The helper pod with which a former primary rejoins.
+pub(crate) fn helper_task(rejoin: Option<Rejoin>) -> HelperTask {
+    let Some(Rejoin::PrepareVolumes(task)) = rejoin else {
+        panic!("{rejoin:?}")
+    };
+    *task
 }

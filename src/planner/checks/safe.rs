@@ -2,7 +2,7 @@
 
 use crate::model::{PodName, Verdict};
 use crate::plan::{Check, Effect, Goal, Plan, RequiredReads, SafeTo};
-use crate::planner::promote::{self, failover};
+use crate::planner::promote::{self, loss};
 use crate::planner::scale::objections::{check_data_kept, scale_down_objections};
 use crate::planner::scale::{down, up};
 use crate::planner::{Situation, drain, migrate, restart};
@@ -56,7 +56,7 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
     let objections = match to {
         SafeTo::Remove(pod) => return is_safe_to_remove(situation, pod, plan),
         SafeTo::Lose { pod, transactions } => {
-            return failover::is_loss_at_most(situation, plan, pod, *transactions);
+            return loss::is_loss_at_most(situation, plan, pod, *transactions);
         }
         SafeTo::Add {
             pod,

@@ -23,7 +23,7 @@ use crate::plan::{
     VolumeIs, When,
 };
 use crate::planner::objections::node_off_confirmation;
-use crate::planner::promote::{clients, failover};
+use crate::planner::promote::{clients, fence};
 use crate::planner::scale::objections;
 use crate::planner::{Situation, helper};
 
@@ -437,7 +437,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
     if !relocation.was_fenced {
-        stop.push(failover::set_fence(pod, &volumes, true));
+        stop.push(fence::set_fence(pod, &volumes, true));
     }
     if let Some(found) = situation.pod(pod)
         && found.node.is_some()

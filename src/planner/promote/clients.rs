@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::analyze::facts::poolers::PROXIES;
+use super::{Planning, election};
+use crate::analyze::facts::poolers::{PROXIES, proxy};
 use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
@@ -45,48 +46,71 @@ impl ClientRouting {
     /// Clients keep their way to a primary that stays. Only its role labels must be put on its new
     /// pod.
     pub(in crate::planner) fn unchanged(situation: &Situation<'_>, primary: &PodName) -> Self {
-        let route = situation.routes.to(primary);
-        let exclusive = route.value().into_iter().flat_map(|route| &route.exclusive);
-        let service = exclusive
-            .min_by_key(|service| service.is_headless())
-            .map(|service| service.meta.name.clone());
-        let template = &situation.set_of(primary.as_str()).template.labels;
-        let labels = situation
-            .pod(primary)
-            .into_iter()
-            .flat_map(|pod| pod.meta.labels.iter().map(move |label| (pod, label)));
-        let own = labels.filter(|(_, (key, value))| {
-            is_primary_label(key, value) && template.get(*key) != Some(value)
-        });
-        let restore = |(pod, (key, value)): (&Pod, (&String, &String))| {
-            let (pod, from) = (ObjectRef::of(&pod.meta), template.get(key).cloned());
-            let effect = Effect::Label {
-                pod,
-                key: key.clone(),
-                from,
-                to: Some(value.clone()),
-            };
-            Step::idempotent(
-                effect,
-                Undo::NotNeeded {
-                    why: "it stays the primary".to_owned(),
-                },
-                REQUEST_TIMEOUT,
-            )
-        };
-        Self {
-            service,
-            after_restart: own.map(restore).collect(),
+        let mut clients = Self {
+            service: service_of(situation, primary),
             ..Self::default()
+        };
+        let Some(pod) = situation.pod(primary) else {
+            return clients;
+        };
+
+        let template = &situation.set_of(primary.as_str()).template.labels;
+        for (key, value) in &pod.meta.labels {
+            if is_primary_label(key, value) && template.get(key) != Some(value) {
+                let effect = Effect::Label {
+                    pod: ObjectRef::of(&pod.meta),
+                    key: key.clone(),
+                    from: template.get(key).cloned(),
+                    to: Some(value.clone()),
+                };
+                let undo = Undo::NotNeeded {
+                    why: "it stays the primary".to_owned(),
+                };
+                clients
+                    .after_restart
+                    .push(Step::idempotent(effect, undo, REQUEST_TIMEOUT));
+            }
         }
+        clients
+    }
+
+    /// The step of `--verify-write`: it runs in the new primary, and connects as clients do.
+    pub(super) fn write_test(
+        &self,
+        planning: &Planning<'_>,
+        primary: &MemberServer,
+    ) -> Option<Step> {
+        if !planning.request.verify_write {
+            return None;
+        }
+        let situation = planning.situation;
+        let test_write = situation.engine.promotion_methods().test_write?;
+
+        let host = if election::is_needed(situation)
+            && let Some(proxy) = proxy(&situation.snapshot.services, situation.workload)
+        {
+            proxy
+        } else if let Some(service) = &self.service {
+            service
+        } else {
+            primary.host.as_ref().unwrap_or(&primary.pod.name)
+        };
+        Some(situation.with_answers(|answers| test_write(answers, primary, host)))
     }
 
     /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a
     /// new pod has no role label.
     pub(in crate::planner) fn repeated_steps(&self) -> Vec<Step> {
         let can_be_reverted = |step: &&Step| {
-            matches!(&step.effect, Effect::Label { key, to: Some(value), .. } if is_primary_label(key, value))
-                || matches!(step.effect, Effect::SetServiceSelector { .. })
+            if let Effect::Label {
+                key,
+                to: Some(value),
+                ..
+            } = &step.effect
+            {
+                return is_primary_label(key, value);
+            }
+            matches!(step.effect, Effect::SetServiceSelector { .. })
         };
         let undo = Undo::NotNeeded {
             why: "it repeats an earlier step, in case `kubectl apply` has reverted it".to_owned(),
@@ -126,6 +150,45 @@ impl ClientRouting {
                 }
                 (_, _) => true,
             });
+    }
+}
+
+/// The Service that leads only to a member; of several, one with a cluster IP.
+fn service_of(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+    let route = situation.routes.to(member);
+    let service = route
+        .value()?
+        .exclusive
+        .iter()
+        .min_by_key(|service| service.is_headless())?;
+    Some(service.meta.name.clone())
+}
+
+/// The Service that an effect directs to `primary`.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other effects redirect no clients"
+)]
+fn redirected_service(situation: &Situation<'_>, effect: &Effect, primary: &Pod) -> Option<String> {
+    match effect {
+        Effect::SetServiceSelector { service, .. } => Some(service.name.clone()),
+        Effect::ReplaceEndpoint { service, .. } => Some(service.clone()),
+        Effect::Label {
+            pod,
+            key,
+            to: Some(value),
+            ..
+        } if pod.name == primary.meta.name => {
+            let mut labels = primary.meta.labels.clone();
+            labels.insert(key.clone(), value.clone());
+            let service = situation.snapshot.services.iter().find(|service| {
+                service.meta.namespace == primary.meta.namespace
+                    && service.selector.contains_key(key)
+                    && selects_labels(service, &labels)
+            })?;
+            Some(service.meta.name.clone())
+        }
+        _ => None,
     }
 }
 
@@ -203,7 +266,7 @@ pub(in crate::planner) fn plan_routing(
         }
     }
     let manifests: Vec<_> = manifest_notes(&services, &clients.steps).collect();
-    // Each of those names its route.
+    // A note on a manifest names its Service already.
     if routes.len() > manifests.len() {
         clients.notes.push(text!(
             "clients connect through {}",
@@ -225,10 +288,8 @@ pub(in crate::planner) fn plan_routing(
 }
 
 fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>) -> Text {
-    let (name, from) = (
-        &service.meta.name,
-        from.map_or("the primary", |pod| pod.meta.name.as_str()),
-    );
+    let name = &service.meta.name;
+    let from = from.map_or("the primary", |pod| pod.meta.name.as_str());
     match snapshot.gap(Resource::Endpoints) {
         Some(gap) => {
             text!(
@@ -249,13 +310,14 @@ pub(in crate::planner) fn check_route(
     route: &Route<'_>,
     primary: &Pod,
 ) -> Vec<Objection> {
-    let (set, name) = (situation.set_of(&primary.meta.name), &primary.meta.name);
+    let name = &primary.meta.name;
+    let set = situation.set_of(name);
     let has_manual_roles = situation.topology.has_manual_roles();
-    let refuse = |measured: String, hint| {
+    let refuse = |reason: String, fix: Text| {
         Rule::Clients
-            .permanent(measured)
+            .permanent(reason)
             .limit(CLIENTS_FOLLOW)
-            .hint(hint)
+            .hint(fix)
     };
     let describe = |service: &Service| {
         format!(
@@ -264,25 +326,34 @@ pub(in crate::planner) fn check_route(
             set.display()
         )
     };
-    let fixed = route
-        .fixed
-        .iter()
-        .filter(|one| !gives_names(one, set) && (has_manual_roles || is_for_writes(one)));
-    let mut objections: Vec<Objection> = fixed
-        .map(|one| refuse(describe(one), select_by_name_hint(one, name)))
-        .collect();
-    if objections.is_empty() && !route.can_follow() && has_manual_roles {
-        let measured = route.fixed.first().map_or_else(
-            || format!("no Service leads only to {name}, so clients may use its name"),
-            |one| describe(one),
-        );
-        objections.push(refuse(measured, new_service_hint(situation, primary)));
+
+    let mut objections = Vec::new();
+    for service in &route.fixed {
+        if !gives_names(service, set) && (has_manual_roles || is_for_writes(service)) {
+            objections.push(refuse(
+                describe(service),
+                select_by_name_hint(service, name),
+            ));
+        }
     }
-    let is_failed = !situation.topology.has_role(&primary.name());
-    let is_reverted = |one: &&Service| {
-        gitops::check_service_owner(one).or_else(|| gitops::check_helm(one).filter(|_| !is_failed))
-    };
-    objections.extend(route.repointable.iter().filter_map(is_reverted));
+
+    if objections.is_empty() && !route.can_follow() && has_manual_roles {
+        let reason = match route.fixed.first() {
+            Some(service) => describe(service),
+            None => format!("no Service leads only to {name}, so clients may use its name"),
+        };
+        objections.push(refuse(reason, new_service_hint(situation, primary)));
+    }
+
+    // Helm reverts a selector only at the next upgrade, which is no reason to delay a failover.
+    let responds = situation.topology.has_role(&primary.name());
+    for service in &route.repointable {
+        if let Some(objection) = gitops::check_service_owner(service) {
+            objections.push(objection);
+        } else if responds {
+            objections.extend(gitops::check_helm(service));
+        }
+    }
     objections
 }
 
@@ -301,10 +372,8 @@ fn select_by_name_hint(service: &Service, pod: &str) -> Text {
 }
 
 fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text {
-    let (name, namespace) = (
-        format!("{}-rw", situation.workload.database_name()),
-        situation.namespace(),
-    );
+    let name = format!("{}-rw", situation.workload.database_name());
+    let namespace = situation.namespace();
     let pods = situation
         .database
         .rows
@@ -368,10 +437,10 @@ pub(in crate::planner) fn repair_routing(
     abandoned: Option<&Plan>,
 ) -> ClientRouting {
     let mut clients = ClientRouting::default();
-    let Some(to) = situation
-        .pod(&primary.name())
-        .filter(|_| !situation.is_sharded())
-    else {
+    if situation.is_sharded() {
+        return clients;
+    }
+    let Some(to) = situation.pod(&primary.name()) else {
         return clients;
     };
     if situation.snapshot.gap(Resource::Services).is_some() {
@@ -408,12 +477,16 @@ pub(in crate::planner) fn repair_routing(
         .map(|plan| routing_of(plan, &primary.name()))
         .unwrap_or_default()
     {
-        let changes_selector = matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation.statefulsets(), key));
-        if !changes_selector
-            && clients
-                .steps
-                .iter()
-                .all(|planned| planned.effect.to_string() != step.effect.to_string())
+        // Without a label of the selector, the pod would no longer belong to its StatefulSet.
+        if let Effect::Label { key, .. } = &step.effect
+            && is_in_selector(situation.statefulsets(), key)
+        {
+            continue;
+        }
+        if clients
+            .steps
+            .iter()
+            .all(|planned| planned.effect.to_string() != step.effect.to_string())
         {
             clients.steps.push(Step {
                 when: When::UnlessApplied,
@@ -421,49 +494,57 @@ pub(in crate::planner) fn repair_routing(
             });
         }
     }
+
+    let redirected = clients
+        .steps
+        .iter()
+        .find_map(|step| redirected_service(situation, &step.effect, to));
+    clients.service = redirected.or_else(|| service_of(situation, &primary.name()));
     clients
 }
 
 /// The steps that give the primary the role labels that its Services select. A new pod has only the
 /// labels of its template.
 fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
-    let (snapshot, namespace) = (situation.snapshot, &primary.meta.namespace);
-    let pods = || {
-        snapshot
-            .pods
-            .iter()
-            .filter(|pod| pod.meta.namespace == *namespace)
-    };
-    let services = snapshot.services.iter().filter(|service| {
-        service.meta.namespace == *namespace
-            && !pods().any(|pod| selects_labels(service, &pod.meta.labels))
-    });
-    let only_missing_label = |service: &Service| {
-        let mut missing = service
+    if !situation.topology.has_manual_roles() {
+        return Vec::new();
+    }
+    let snapshot = situation.snapshot;
+    let namespace = &primary.meta.namespace;
+
+    let mut lost = BTreeSet::new();
+    for service in &snapshot.services {
+        let is_selected = |pod: &Pod| {
+            pod.meta.namespace == *namespace && selects_labels(service, &pod.meta.labels)
+        };
+        if service.meta.namespace != *namespace || snapshot.pods.iter().any(is_selected) {
+            continue;
+        }
+        let missing: Vec<_> = service
             .selector
             .iter()
-            .filter(|(key, value)| primary.meta.labels.get(*key) != Some(value));
-        let (key, value) = missing
-            .next()
-            .filter(|_| missing.next().is_none() && service.selector.len() > 1)?;
-        (is_primary_label(key, value) && !is_in_selector(situation.statefulsets(), key))
-            .then(|| (key.clone(), value.clone()))
-    };
-    let labels: BTreeSet<_> = services.filter_map(only_missing_label).collect();
-    let label = |(key, value): (String, String)| {
-        let from = primary.meta.labels.get(&key).cloned();
-        routing_step(&Effect::Label {
+            .filter(|(key, value)| primary.meta.labels.get(*key) != Some(value))
+            .collect();
+        // Only the other labels of the selector show that the Service is meant for this database.
+        if let [(key, value)] = missing[..]
+            && service.selector.len() > 1
+            && is_primary_label(key, value)
+            && !is_in_selector(situation.statefulsets(), key)
+        {
+            lost.insert((key, value));
+        }
+    }
+
+    let mut steps = Vec::new();
+    for (key, value) in lost {
+        steps.extend(routing_step(&Effect::Label {
             pod: ObjectRef::of(&primary.meta),
-            key,
-            from,
-            to: Some(value),
-        })
-    };
-    labels
-        .into_iter()
-        .filter(|_| situation.topology.has_manual_roles())
-        .filter_map(label)
-        .collect()
+            key: key.clone(),
+            from: primary.meta.labels.get(key).cloned(),
+            to: Some(value.clone()),
+        }));
+    }
+    steps
 }
 
 /// The steps that direct the clients of a promotion to its old or its new primary. Only its plan
@@ -476,12 +557,10 @@ fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
     let routing = plan.steps().filter_map(|step| routing_step(&step.effect));
     let mut steps: Vec<Step> = if to == primary {
         routing.collect()
+    } else if from.as_ref() == Some(primary) {
+        routing.rev().filter_map(|step| step.reversed()).collect()
     } else {
-        routing
-            .rev()
-            .filter(|_| from.as_ref() == Some(primary))
-            .filter_map(|step| step.reversed())
-            .collect()
+        Vec::new()
     };
     steps.retain(|step| routes_to(&step.effect, primary));
     steps
@@ -519,7 +598,7 @@ fn manifest_notes(services: &[&Service], steps: &[Step]) -> impl Iterator<Item =
         };
         let is_in_chart = services
             .iter()
-            .any(|one| one.meta.uid == *uid && gitops::helm_release(one).is_some());
+            .any(|service| service.meta.uid == *uid && gitops::helm_release(service).is_some());
         let risk = if is_in_chart {
             format!(
                 "unless the chart selects {to} there, {}",
@@ -572,7 +651,12 @@ pub(in crate::planner) fn plan_failover_routing(
         Some(&pod_or_template(situation, old_primary)),
         to,
     );
-    let labels_old_primary = |step: &Step| matches!(&step.effect, Effect::Label { pod, .. } if pod.name == old_primary.0);
+    let labels_old_primary = |step: &Step| {
+        let Effect::Label { pod, .. } = &step.effect else {
+            return false;
+        };
+        pod.name == old_primary.0
+    };
     (clients.before_fencing, clients.steps) =
         clients.steps.into_iter().partition(labels_old_primary);
     clients
@@ -635,7 +719,7 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
             .snapshot
             .services
             .iter()
-            .filter(|one| one.meta.namespace == from.meta.namespace);
+            .filter(|service| service.meta.namespace == from.meta.namespace);
         services.any(|service| {
             service.selector.contains_key(key) && selects_labels(service, &from.meta.labels)
         })
@@ -664,7 +748,8 @@ fn replace_endpoint_step(
     to: &Pod,
 ) -> Option<(AddressList, Step)> {
     let list = address_list(snapshot, service, from, to)?;
-    let (from, to) = (EndpointTarget::of(from)?, EndpointTarget::of(to)?);
+    let from = EndpointTarget::of(from)?;
+    let to = EndpointTarget::of(to)?;
     let effect = Effect::ReplaceEndpoint {
         service: service.meta.name.clone(),
         list: list.clone(),
@@ -719,7 +804,11 @@ fn routing_step(effect: &Effect) -> Option<Step> {
     let (undone, _) = result_and_inverse(&undo_effect)?;
     // A controller may have to copy an address to the EndpointSlice first.
     let awaited = |check: &Check| {
-        Vec::from_iter(matches!(effect, Effect::ReplaceEndpoint { .. }).then(|| check.clone()))
+        if let Effect::ReplaceEndpoint { .. } = effect {
+            vec![check.clone()]
+        } else {
+            Vec::new()
+        }
     };
     Some(Step {
         when: When::Always,

@@ -1,335 +1,258 @@
-//! A promotion by exchange of volumes: the primary keeps its name and gets the volumes of the
+//! A switchover by exchange of volumes: the primary keeps its name and gets the volumes of the
 //! candidate, which gets those of the primary.
 //!
-//! It is the way wherever a role or a route could not follow another member. No template and no
-//! Service changes, so nothing can revert it.
+//! This method is chosen wherever a role or a route could not follow another member. No template
+//! and no Service changes, so no later `helm upgrade` or `kubectl apply` can revert it.
 
-use super::clients::check_route;
-use super::phases::{Promoted, only_primaries};
-use super::{PlanParts, Promote, failover, role_reset};
-use crate::engine::{FailedPrimary, Handover, MemberServer, OldPrimary, Promotion};
-use crate::model::{
-    Claim, ClaimTemplate, Node, Objection, PodManagement, PodName, Resource, Rule, Volume, Workload,
-};
-use crate::phrase::{Text, bytes, kubectl, text};
+use super::clients::{ClientRouting, check_route, pod_or_template};
+use super::parts::{PlanParts, ask_engine};
+use super::phases::{self, Promoted, only_primaries};
+use super::volumes::VolumeExchange;
+use super::{Planning, Promote, candidates, checks, election, fence, role_reset};
+use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
+use crate::model::{Objection, PodManagement, PodName, Rule};
+use crate::phrase::text;
 use crate::plan::{
-    AbsentMember, AppliedWhen, BoundVolume, Check, Effect, MemberIs, ObjectRef, OnFailure,
-    OnInterruption, Outage, Phase, PodIs, Rebinding, ReboundClaim, SafeTo, SetHas, Step, Timeout,
-    Undo, UndoRules,
+    Check, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo, SetHas, UndoRules,
 };
-use crate::planner::Situation;
-use crate::planner::migrate::scheduling_conflicts;
+use crate::planner::{Situation, pooler};
 
-/// Timeout for a member to start. Its volumes may have to be attached to another node.
-const START_TIMEOUT: Timeout = Timeout::seconds(600);
-
-/// The only finalizer that is known to let a PVC go.
-const PROTECTION: &str = "kubernetes.io/pvc-protection";
-
-/// Why no other member can be the primary in this installation, whatever the state of its members
-/// is. Empty if one can.
-pub(super) fn why_primary_stays(
-    situation: &Situation<'_>,
-    primary: &PodName,
-    successor: Option<&PodName>,
-) -> Vec<Objection> {
-    let mut reasons = Vec::from_iter(role_reset::check_fixed_roles(situation));
-    let pod = super::clients::pod_or_template(situation, primary);
-    reasons.extend(
-        situation
-            .routes
-            .to(primary)
-            .value()
-            .into_iter()
-            .flat_map(|route| check_route(situation, route, &pod)),
-    );
-    reasons.extend(crate::planner::pooler::check_follow(situation, primary));
-    // A template that sets roles has not chosen a primary with a later ordinal.
-    let set = situation.set_of(primary.as_str());
-    if *primary == set.pod_name(set.first_ordinal) {
-        let members = situation
-            .database
-            .rows
-            .iter()
-            .filter(|row| row.wanted)
-            .map(|row| &row.pod);
-        let members = members
-            .filter(|pod| *pod == primary || successor.is_none_or(|successor| *pod == successor));
-        reasons.extend(role_reset::check_roles_last(situation, members));
-    }
-    let of_engine = situation
-        .engine
-        .promoter
-        .as_ref()
-        .map(|promoter| promoter.why_primary_stays);
-    reasons.extend(
-        of_engine.and_then(|why| situation.with_answers(|answers| why(answers, set, primary))),
-    );
-    reasons
-}
-
-/// The volumes that two members exchange, and why.
-pub(in crate::planner) struct Exchange<'a> {
-    pub(in crate::planner) reason: String,
-    primary: PodName,
-    candidate: PodName,
-    /// Each volume of the primary, with that of the candidate at the same place.
-    pairs: Vec<(MemberVolume<'a>, MemberVolume<'a>)>,
-    /// Why the candidate cannot start with the volumes of the primary now.
-    delay: Option<String>,
-}
-
-#[derive(Clone, Copy)]
-struct MemberVolume<'a> {
-    claim: &'a Claim,
-    volume: &'a Volume,
+/// See [`Method::Exchange`](super::Method::Exchange).
+pub struct Exchange<'a> {
+    primary: MemberServer,
+    volumes: VolumeExchange<'a>,
+    pub(super) parts: PlanParts<ExchangeDetails>,
 }
 
 impl<'a> Exchange<'a> {
-    /// Chooses the way of a promotion: `None` if the candidate itself can become the primary.
-    ///
-    /// # Errors
-    /// If it cannot, and the volumes cannot be exchanged either.
-    pub(super) fn if_needed(
-        situation: &Situation<'a>,
-        (primary, candidate): (&PodName, &PodName),
-        request: &Promote,
-    ) -> Result<Option<Self>, Objection> {
-        if !is_possible(situation, request) {
-            return Ok(None);
+    pub(super) fn new(
+        situation: &Situation<'_>,
+        primary: MemberServer,
+        mut members: PromotionRequest<'_>,
+        volumes: VolumeExchange<'a>,
+    ) -> Self {
+        let from = primary.name();
+        members.exchange = Some(primary.clone());
+        let method = situation.engine.promotion_methods().exchange;
+        let promotion = ask_engine(situation, method, &members, &primary);
+        let clients = ClientRouting::unchanged(situation, &from);
+        Self {
+            primary,
+            volumes,
+            parts: PlanParts::new(from, members, promotion, clients),
         }
-        let reasons =
-            request
-                .overrides
-                .remaining(why_primary_stays(situation, primary, Some(candidate)));
-        let Some(reason) = reasons.into_iter().next() else {
-            return Ok(None);
-        };
-        let with_hint = |objection: Objection| Objection {
-            hint: objection.hint.or(reason.hint),
-            ..objection
-        };
-        Self::new(situation, (primary, candidate), reason.measured)
-            .map(Some)
-            .map_err(with_hint)
     }
 
-    /// Pairs the volumes.
-    ///
-    /// # Errors
-    /// If they cannot be exchanged.
-    pub(in crate::planner) fn new(
-        situation: &Situation<'a>,
-        (primary, candidate): (&PodName, &PodName),
-        reason: String,
-    ) -> Result<Self, Objection> {
-        let limit = format!("{primary} must get the volumes of {candidate}, because {reason}");
-        let explain = |objection: Objection| objection.limit(&limit);
-        let pairs = pair_volumes(situation, primary, candidate).map_err(explain)?;
-        let mut exchange = Self {
-            reason,
-            primary: primary.clone(),
-            candidate: candidate.clone(),
-            pairs,
-            delay: None,
-        };
-        exchange.check_fit(situation).map_err(explain)?;
-        exchange.delay =
-            exchange.why_unschedulable(situation, &exchange.candidate, |pair| pair.0.volume);
-        Ok(exchange)
-    }
-
-    /// Whether the primary can start with the volumes of the candidate.
-    fn check_fit(&self, situation: &Situation<'_>) -> Result<(), Objection> {
-        let set = situation.set_of(self.primary.as_str());
-        for ((own, other), template) in self.pairs.iter().zip(&set.claim_templates) {
-            let needed = template.size_bytes.unwrap_or_default();
-            if let Some(capacity) = other
-                .volume
-                .capacity_bytes
-                .filter(|capacity| *capacity < needed)
-            {
-                let (name, size) = (
-                    &situation.set_of(self.candidate.as_str()).meta.name,
-                    bytes(needed).replace([' ', 'B'], ""),
-                );
-                let resize = kubectl(
-                    "stateful resize {} --size {} -n {}",
-                    &[name, &size, situation.namespace()],
-                );
-                let measured = format!(
-                    "pvc/{} has {}, and the primary asks for {}",
-                    other.claim.meta.name,
-                    bytes(capacity),
-                    bytes(needed)
-                );
-                return Err(Rule::Target
-                    .permanent(measured)
-                    .hint(text!("expand it first: {}", resize)));
-            }
-            for (claim, volume) in [(own.claim, other.volume), (other.claim, own.volume)] {
-                if !claim
-                    .access_modes
-                    .iter()
-                    .all(|mode| volume.access_modes.contains(mode))
-                {
-                    let measured = format!(
-                        "pv/{} lacks an access mode of pvc/{}",
-                        volume.meta.name, claim.meta.name
-                    );
-                    return Err(Rule::Target.permanent(measured));
-                }
-                if let Some(finalizer) = claim.meta.finalizers.iter().find(|one| *one != PROTECTION)
-                {
-                    return Err(Rule::Claim.permanent(format!(
-                        "pvc/{} has the finalizer {finalizer}",
-                        claim.meta.name
-                    )));
-                }
-            }
-        }
-        let why = self.why_unschedulable(situation, &self.primary, |pair| pair.1.volume);
-        why.map_or(Ok(()), |why| {
-            Err(Rule::Target.permanent(format!("{} could not start: {why}", self.primary)))
-        })
-    }
-
-    /// Why no node could run a member with one side of the volumes.
-    fn why_unschedulable(
+    pub(super) fn objections(
         &self,
         situation: &Situation<'_>,
-        member: &PodName,
-        side: fn(&(MemberVolume<'a>, MemberVolume<'a>)) -> &'a Volume,
-    ) -> Option<String> {
-        let (set, leaving) = (
-            situation.set_of(member.as_str()),
-            [&self.primary, &self.candidate],
-        );
-        let staying = set
-            .plain_claims
-            .iter()
-            .filter_map(|(_, claim)| situation.snapshot.volume_of(set, claim.as_str()));
-        let volumes: Vec<&Volume> = self
-            .pairs
-            .iter()
-            .map(side)
-            .chain(staying.map(|(_, volume)| volume))
-            .collect();
-        let reaches_volumes =
-            |node: &&Node| volumes.iter().all(|volume| volume.is_accessible_from(node));
-        let conflict = |node: &Node| {
-            let conflicts = scheduling_conflicts(situation, set, node, &leaving);
-            conflicts
-                .first()
-                .map(|why| format!("node/{}: {why}", node.meta.name))
-        };
-        let conflicts: Option<Vec<_>> = situation
-            .snapshot
-            .nodes
-            .iter()
-            .filter(reaches_volumes)
-            .map(conflict)
-            .collect();
-        Some(
-            conflicts?
-                .into_iter()
-                .next()
-                .unwrap_or_else(|| "no node has all its volumes".to_owned()),
-        )
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let mut found = checks::check_roles(situation, request);
+        found.extend(candidates::check_ready(situation, &self.parts.to));
+        found.extend(candidates::check_lag(situation, &self.parts.to));
+        found.extend(self.parts.objections(situation));
+        found
     }
 
-    /// The notes that say what happens, and why this way.
-    pub(super) fn notes(&self, is_failover: bool) -> Vec<Text> {
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let situation = planning.situation;
         let Self {
             primary,
-            candidate,
-            reason,
-            delay,
-            ..
+            volumes,
+            parts,
         } = self;
-        let way = text!(
-            "{primary} stays the primary, and gets the volumes of {candidate}, because {reason}"
+        let PlanParts {
+            from,
+            to,
+            candidate,
+            promotion,
+            clients,
+            ..
+        } = parts;
+        let details = &promotion.details;
+        let goal = Goal::Exchange {
+            primary: from.clone(),
+            candidate: to.clone(),
+            failover: false,
+        };
+        let mut plan = parts.begin_plan(planning, goal)?;
+        plan.interim_notes.insert(0, volumes.note());
+
+        // Prepare the data of both members for its next role, while the primary accepts writes.
+        // Until the promotion, a run that stops is undone.
+        let mut unpromoted = phases::rolling_back().holding([only_primaries([from])]);
+        let paused = Phase {
+            outage: Some(Outage::Down),
+            ..unpromoted.clone()
+        };
+        unpromoted
+            .holds_after_absence
+            .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
+        let mut prepare = unpromoted.with(promotion.before.clone());
+        prepare.undo.defers = Some(to.clone());
+
+        // Keep both members from starting again with their present volumes. An undo ends the fences
+        // first, because it needs a running primary for its commands.
+        let mut fence_both =
+            unpromoted.with([from, to].map(|member| fence::fence_step(situation, member)));
+        fence_both.undo.is_first = true;
+
+        // Stop the writes, and then the primary.
+        let stop_writes = paused.with(promotion.fence.clone());
+        let mut delete = fence::delete_pod(situation, &primary.pod);
+        for member in [from, to] {
+            let is_fenced = MemberIs::Fenced(situation.bound_volumes(member));
+            delete
+                .requires
+                .push(Check::Member(member.clone(), is_fenced));
+        }
+        delete.requires.extend(details.may_stop.clone());
+        delete.ensures.extend(details.stopped_when.clone());
+        let mut stop_primary = paused.with([delete]);
+        if let Some(why) = &details.restart_risk {
+            stop_primary.undo.risks.push((Rule::StaleData, why.clone()));
+        }
+
+        // Promote the data of the candidate in its own pod, where no client finds it. This is the
+        // point of no return.
+        let mut promote = Phase {
+            holds: vec![only_primaries([from, to])],
+            undo: promotion_undo(from, &details.takeover),
+            ..paused.with(promotion.promote.clone())
+        };
+        phases::explain_point_of_no_return(
+            &mut promote,
+            &format!("promote {to} again to switch back"),
         );
-        let delay = delay
-            .iter()
-            .filter(|_| !is_failover)
-            .map(|why| text!("{candidate} does not start again in this run ({why})"));
-        std::iter::once(way).chain(delay).collect()
-    }
 
-    /// The candidate, if it stays fenced with the volumes of the old primary.
-    pub(super) fn absent(
-        &self,
-        situation: &Situation<'_>,
-        failed: Option<&FailedPrimary>,
-    ) -> Option<AbsentMember> {
-        let node = failed.map_or(situation.node_of(&self.primary), FailedPrimary::lost_node);
-        let node = node.filter(|_| can_rejoin(situation)).cloned();
-        (failed.is_some() || self.delay.is_some()).then(|| AbsentMember {
-            pod: self.candidate.clone(),
-            is_cordoned: node
-                .iter()
-                .filter_map(|name| situation.node(name))
-                .any(|node| node.is_ready() && node.unschedulable),
-            node,
-            is_fenced: true,
-        })
-    }
+        // Stop the candidate, and start the primary with its volumes. Writes resume after this.
+        let mut take_over = take_over(
+            situation,
+            volumes,
+            Some(&primary.pod),
+            &candidate.pod,
+            &details.takeover,
+        );
+        take_over.steps.extend(clients.after_restart.clone());
 
-    /// The step that gives the primary the volumes of the candidate, or the candidate those of the
-    /// primary.
-    pub(in crate::planner) fn rebind(&self, member: &PodName, fenced: bool) -> Step {
-        let claim = |(of_primary, of_candidate): &(MemberVolume<'_>, MemberVolume<'_>)| {
-            let (own, other) = if *member == self.primary {
-                (of_primary, of_candidate)
-            } else {
-                (of_candidate, of_primary)
-            };
-            ReboundClaim {
-                name: own.claim.meta.name.clone(),
-                from: ObjectRef::of(&own.volume.meta),
-                to: ObjectRef::of(&other.volume.meta),
-                data_since: other.claim.meta.created,
-            }
-        };
-        let source = if *member == self.primary {
-            &self.candidate
+        // Give the candidate the volumes of the old primary. The step does not wait for its pod: a
+        // replica may only become ready through the later steps of the engine.
+        let mut rebind = volumes.rebind(to, volumes.delay.is_some());
+        rebind.ensures.clear();
+        let mut attach = Promoted::new(from, [to], &[]).phase([rebind]);
+        attach.steps.extend(promotion.after.clone());
+
+        // Make the candidate a replica, if a node can run it with these volumes.
+        if let Some(why) = &volumes.delay {
+            plan.interim_notes
+                .insert(1, text!("{to} does not start again in this run ({why})"));
+            plan.absent
+                .push(volumes.fenced_candidate(situation, situation.node_of(from)));
         } else {
-            &self.primary
-        };
-        let claims = self.pairs.iter().map(claim).collect();
-        let rebinding = Rebinding {
-            member: member.clone(),
-            source: source.clone(),
-            claims,
-            fenced,
-        };
-        let undo = Undo::NotNeeded {
-            why: "another exchange reverts it".to_owned(),
-        };
-        let started =
-            [MemberIs::NotFailing, MemberIs::Ready].map(|is| Check::Member(member.clone(), is));
-        let ensures = if fenced { Vec::new() } else { started.to_vec() };
-        Step {
-            ensures,
-            ..Step::idempotent(Effect::Rebind(Box::new(rebinding)), undo, START_TIMEOUT)
+            let mut demote = details.demote.clone();
+            if let Some(first) = demote.first_mut() {
+                first
+                    .requires
+                    .insert(0, Check::Member(to.clone(), MemberIs::NotFailing));
+                first.timeout = fence::START_TIMEOUT;
+            }
+            attach.steps.extend(demote);
         }
+        attach.steps.extend(clients.write_test(planning, primary));
+
+        let plan = plan.with_phases([
+            prepare,
+            fence_both,
+            stop_writes,
+            stop_primary,
+            promote,
+            take_over,
+            attach,
+        ]);
+        let plan = pooler::around_switchover(situation, from, phases::keeping_source(plan));
+        Ok(phases::rechecking(plan, to))
+    }
+}
+
+/// An undo first cancels the promotion. If it is too late for that, the fences must stay for
+/// `resume`.
+pub(super) fn promotion_undo(primary: &PodName, takeover: &Takeover) -> UndoRules {
+    let mut requires = vec![only_primaries([primary])];
+    requires.extend(takeover.is_unpromoted.clone());
+    UndoRules {
+        requires,
+        is_first: true,
+        ..UndoRules::default()
+    }
+}
+
+/// The phase from the point of no return until the primary accepts writes with the volumes of the
+/// candidate. `primary_pod` is the pod that ran the old primary, if there still was one.
+pub(super) fn take_over(
+    situation: &Situation<'_>,
+    volumes: &VolumeExchange<'_>,
+    primary_pod: Option<&ObjectRef>,
+    candidate_pod: &ObjectRef,
+    takeover: &Takeover,
+) -> Phase {
+    let primary = &volumes.primary;
+    let is_deleted = |pod: &ObjectRef| Check::Pod(pod.clone(), PodIs::Deleted);
+
+    // With OrderedReady, the controller creates no pod while one with a lower ordinal is missing.
+    // So a candidate with a lower ordinal must run until the primary has its next pod.
+    // https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees
+    let set = situation.set_of(primary.as_str());
+    let mut stop_candidate = fence::delete_pod(situation, candidate_pod);
+    if set.pod_management == PodManagement::OrderedReady
+        && let Some(candidate_ordinal) = set.ordinal_of(&candidate_pod.name)
+        && let Some(primary_ordinal) = set.ordinal_of(primary.as_str())
+        && candidate_ordinal < primary_ordinal
+    {
+        stop_candidate.requires.extend(primary_pod.map(is_deleted));
+        stop_candidate
+            .requires
+            .push(Check::Set(SetHas::Pods(vec![primary.clone()])));
     }
 
-    /// The step that returns its own volumes to a primary that does not start with the others.
-    fn way_back(&self) -> Step {
-        let mut step = self.rebind(&self.primary, false);
-        if let Effect::Rebind(rebinding) = &mut step.effect {
-            rebinding.source = self.primary.clone();
-            for (claim, (own, _)) in rebinding.claims.iter_mut().zip(&self.pairs) {
-                std::mem::swap(&mut claim.from, &mut claim.to);
-                claim.data_since = own.claim.meta.created;
-            }
-        }
-        Step {
-            ensures: Vec::new(),
-            ..step
-        }
+    let mut rebind = volumes.rebind(primary, false);
+    rebind.requires.extend(primary_pod.map(is_deleted));
+    rebind.requires.push(is_deleted(candidate_pod));
+    rebind.ensures.extend(takeover.started_when.clone());
+
+    let mut phase = Phase::of([stop_candidate, rebind]);
+    phase.steps.extend(takeover.enable_writes.clone());
+    phase.outage = Some(Outage::Down);
+    phase.undo.way_back = Some(Box::new(volumes.way_back()));
+    phase
+}
+
+/// The volumes to exchange; `None` if the candidate itself can become the primary.
+///
+/// # Errors
+/// If the candidate cannot become the primary, and the volumes cannot be exchanged either.
+pub(super) fn volumes_if_needed<'a>(
+    situation: &Situation<'a>,
+    primary: &PodName,
+    candidate: &PodName,
+    request: &Promote,
+) -> Result<Option<VolumeExchange<'a>>, Objection> {
+    if !is_possible(situation, request) {
+        return Ok(None);
+    }
+    let reasons =
+        request
+            .overrides
+            .remaining(why_primary_stays(situation, primary, Some(candidate)));
+    let Some(cause) = reasons.into_iter().next() else {
+        return Ok(None);
+    };
+    match VolumeExchange::new(situation, primary, candidate, cause.measured) {
+        Ok(volumes) => Ok(Some(volumes)),
+        Err(objection) => Err(Objection {
+            hint: objection.hint.or(cause.hint),
+            ..objection
+        }),
     }
 }
 
@@ -339,397 +262,49 @@ pub(super) fn is_possible(situation: &Situation<'_>, request: &Promote) -> bool 
         && situation.topology.has_manual_roles()
         && !situation.is_sharded()
         && situation.other_manager().is_none()
+        && !election::is_needed(situation)
 }
 
-/// Whether the volumes of an old primary can become those of a replica in a later run.
-pub(super) fn can_rejoin(situation: &Situation<'_>) -> bool {
-    situation
-        .engine
-        .promoter
-        .as_ref()
-        .is_some_and(|promoter| promoter.rejoins_after_exchange)
-}
-
-/// Pairs the volumes of two members by the place where their servers find them.
-fn pair_volumes<'a>(
-    situation: &Situation<'a>,
+/// Why no other member can be the primary in this installation, whatever the state of its members
+/// is. Empty if one can.
+pub(super) fn why_primary_stays(
+    situation: &Situation<'_>,
     primary: &PodName,
-    candidate: &PodName,
-) -> Result<Vec<(MemberVolume<'a>, MemberVolume<'a>)>, Objection> {
-    let mut kinds = [Resource::Claims, Resource::Volumes, Resource::Nodes].into_iter();
-    if let Some(gap) = kinds.find_map(|kind| situation.snapshot.gap(kind)) {
-        return Err(Rule::NotRead.unknown(gap.to_string()));
+    successor: Option<&PodName>,
+) -> Vec<Objection> {
+    let mut reasons = Vec::from_iter(role_reset::check_fixed_roles(situation));
+
+    if let Some(route) = situation.routes.to(primary).value() {
+        reasons.extend(check_route(
+            situation,
+            route,
+            &pod_or_template(situation, primary),
+        ));
     }
-    let (own_set, other_set) = (
-        situation.set_of(primary.as_str()),
-        situation.set_of(candidate.as_str()),
-    );
-    let find = |set, template: &ClaimTemplate, member: &PodName| {
-        let name = format!("{}-{member}", template.name);
-        let found = situation
-            .snapshot
-            .volumes_of(set, member)
-            .find(|(claim, _)| claim.meta.name == name);
-        let found = found.filter(|(claim, _)| claim.meta.deleting.is_none());
-        found
-            .map(|(claim, volume)| MemberVolume { claim, volume })
-            .ok_or_else(|| Rule::Claim.permanent(format!("pvc/{name} has no volume")))
-    };
-    if let Some(objection) = [primary, candidate]
-        .into_iter()
-        .find_map(|pod| check_data_on_templates(situation, pod))
-    {
-        return Err(objection);
-    }
-    let differ = || {
-        Rule::Claim.permanent(format!(
-            "{primary} and {candidate} keep their data at different places in their volumes"
-        ))
-    };
-    if own_set.claim_templates.len() != other_set.claim_templates.len() {
-        return Err(differ());
-    }
-    let pair = |own: &ClaimTemplate| {
-        let place = data_places(situation, own_set, own).ok_or_else(differ)?;
-        let matching = other_set
-            .claim_templates
+    reasons.extend(pooler::check_follow(situation, primary));
+
+    // A start script that sets roles makes the first ordinal the primary. If another member has
+    // that role, there is no such script.
+    let set = situation.set_of(primary.as_str());
+    if *primary == set.pod_name(set.first_ordinal) {
+        let members = situation
+            .database
+            .rows
             .iter()
-            .filter(|other| data_places(situation, other_set, other).as_ref() == Some(&place));
-        let other = matching
-            .min_by_key(|other| other.name != own.name)
-            .ok_or_else(differ)?;
-        Ok((
-            find(own_set, own, primary)?,
-            find(other_set, other, candidate)?,
-        ))
-    };
-    own_set.claim_templates.iter().map(pair).collect()
-}
-
-/// Only the PVCs of templates are exchanged. The others are in a manifest, which may name their
-/// volumes.
-fn check_data_on_templates(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let (set, name) = (
-        situation.set_of(member.as_str()),
-        situation.container_of(member),
-    );
-    let server = set
-        .template
-        .containers
-        .iter()
-        .find(|one| one.name == name)?;
-    let is_mounted = |template: &ClaimTemplate| {
-        server
-            .mounts
-            .iter()
-            .any(|(volume, _)| *volume == template.name)
-    };
-    let has_template = set.claim_templates.iter().any(is_mounted);
-    let has_data = |path: &String| {
-        server
-            .data_directory
-            .as_ref()
-            .map_or(!has_template, |data| data.starts_with(path))
-    };
-    let mut plain = set.plain_claims.iter();
-    let measured = match plain.find(|(own, _)| {
-        server
-            .mounts
-            .iter()
-            .any(|(volume, path)| volume == own && has_data(path))
-    }) {
-        Some((_, claim)) => {
-            format!("the data of {member} is on pvc/{claim}, which is from no volumeClaimTemplate")
-        }
-        None if has_template => return None,
-        None => format!("{member} has no PVC"),
-    };
-    Some(Rule::Claim.permanent(measured))
-}
-
-/// Where the server mounts a volume, which part of it, and its data directory. `None` if that may
-/// depend on the name of its pod.
-fn data_places<'s>(
-    situation: &Situation<'_>,
-    set: &'s Workload,
-    template: &ClaimTemplate,
-) -> Option<Vec<&'s str>> {
-    let name = situation
-        .snapshot
-        .pods_of(&[set])
-        .first()
-        .and_then(|pod| situation.container(pod));
-    let containers = &set.template.containers;
-    let server = containers
-        .iter()
-        .find(|one| Some(&one.name) == name.as_ref())
-        .or(containers.first())?;
-    let paths = server
-        .mounts
-        .iter()
-        .filter(|(volume, _)| *volume == template.name)
-        .map(|(_, path)| path);
-    let with_parts = paths
-        .flat_map(|path| [Some(path), server.sub_paths.get(path)])
-        .flatten();
-    let places: Vec<&str> = with_parts
-        .chain(&server.data_directory)
-        .map(|path| path.trim_end_matches('/'))
-        .collect();
-    places
-        .iter()
-        .all(|place| !place.contains('$'))
-        .then_some(places)
-}
-
-/// Prepare, fence both members, stop the primary, promote the data of the candidate, and exchange.
-pub(super) fn switchover(situation: &Situation<'_>, parts: PlanParts<'_>) -> Vec<Phase> {
-    let (Some(exchange), OldPrimary::Healthy(primary)) = (&parts.exchange, &parts.old_primary)
-    else {
-        return Vec::new();
-    };
-    let Promotion {
-        before,
-        fence,
-        promote,
-        restart_risk,
-        handover,
-        after,
-        verify_write,
-        ..
-    } = parts.promotion;
-    let (from, to) = (&exchange.primary, &exchange.candidate);
-    let unpromoted = Phase {
-        holds: vec![only_primaries([from])],
-        holds_after_absence: vec![Check::Safe(SafeTo::ContinuePromotion(to.clone()))],
-        on_failure: OnFailure::RollBack,
-        on_interruption: OnInterruption::RollBack,
-        ..Phase::default()
-    };
-    let paused = Phase {
-        holds_after_absence: Vec::new(),
-        outage: Some(Outage::Down),
-        ..unpromoted.clone()
-    };
-    let fenced = [from, to].map(|member| {
-        Check::Member(
-            member.clone(),
-            MemberIs::Fenced(situation.bound_volumes(member)),
-        )
-    });
-    let stop = Step {
-        requires: [fenced.to_vec(), handover.may_stop.clone()].concat(),
-        ensures: handover.stopped_when.clone(),
-        ..delete_pod(situation, &primary.pod)
-    };
-    let risks = restart_risk
-        .map(|why| (Rule::StaleData, why))
-        .into_iter()
-        .collect();
-    let mut phases = vec![
-        Phase {
-            undo: UndoRules {
-                defers: Some(to.clone()),
-                ..UndoRules::default()
-            },
-            ..unpromoted.with(before)
-        },
-        // An undo runs commands in the primary, which must start for that.
-        Phase {
-            undo: UndoRules {
-                is_first: true,
-                ..UndoRules::default()
-            },
-            ..unpromoted.with([from, to].map(|member| fence_step(situation, member)))
-        },
-        paused.with(fence),
-        Phase {
-            undo: UndoRules {
-                risks,
-                ..UndoRules::default()
-            },
-            ..paused.with([stop])
-        },
-        Phase {
-            holds: vec![only_primaries([from, to])],
-            undo: promotion_undo(from, &handover),
-            ..paused.with(promote)
-        },
-    ];
-    let old_pods = [primary.pod.clone(), parts.candidate.pod.clone()];
-    phases.extend(take_over(
-        situation,
-        exchange,
-        (&old_pods, &parts.candidate.pod),
-        &handover,
-        Vec::new(),
-    ));
-    phases.push(attach(
-        exchange,
-        exchange.delay.is_some(),
-        handover,
-        after,
-        verify_write,
-    ));
-    phases
-}
-
-/// An undo first cancels the promotion. If it is too late for that, the fences must stay for
-/// `resume`.
-pub(super) fn promotion_undo(primary: &PodName, handover: &Handover) -> UndoRules {
-    let requires = std::iter::once(only_primaries([primary]))
-        .chain(handover.is_unpromoted.clone())
-        .collect();
-    UndoRules {
-        requires,
-        is_first: true,
-        ..UndoRules::default()
+            .filter(|row| row.wanted)
+            .map(|row| &row.pod);
+        let changes_role =
+            |pod: &&PodName| *pod == primary || successor.is_none_or(|successor| *pod == successor);
+        reasons.extend(role_reset::check_roles_last(
+            situation,
+            members.filter(changes_role),
+        ));
     }
-}
 
-/// The phases of a failover after the promotion of the candidate's data.
-pub(super) fn after_failover(
-    situation: &Situation<'_>,
-    exchange: &Exchange<'_>,
-    candidate: &MemberServer,
-    promotion: Promotion,
-) -> Vec<Phase> {
-    let Promotion {
-        handover,
-        after,
-        verify_write,
-        ..
-    } = promotion;
-    let old_pod = situation
-        .pod(&exchange.primary)
-        .filter(|pod| pod.node.is_some())
-        .map(|pod| ObjectRef::of(&pod.meta));
-    // Its name is needed, and its node has been declared to be off.
-    let force = old_pod.clone().map(|pod| Step {
-        effect: Effect::DeletePod {
-            pod: pod.clone(),
-            grace_seconds: 0,
-        },
-        ..delete_pod(situation, &pod)
-    });
-    let old_pods: Vec<_> = old_pod.into_iter().chain([candidate.pod.clone()]).collect();
-    let mut phases = take_over(
-        situation,
-        exchange,
-        (&old_pods, &candidate.pod),
-        &handover,
-        Vec::from_iter(force),
-    );
-
-    phases.push(attach(exchange, true, handover, after, verify_write));
-    phases
-}
-
-/// The step that keeps a member from starting again with its volumes.
-pub(in crate::planner) fn fence_step(situation: &Situation<'_>, member: &PodName) -> Step {
-    let volumes: Vec<BoundVolume> = situation.bound_volumes(member);
-    failover::set_fence(member, &volumes, true)
-}
-
-/// From the point of no return until the primary accepts writes with the volumes of the candidate.
-fn take_over(
-    situation: &Situation<'_>,
-    exchange: &Exchange<'_>,
-    (old_pods, candidate): (&[ObjectRef], &ObjectRef),
-    handover: &Handover,
-    mut steps: Vec<Step>,
-) -> Vec<Phase> {
-    let (primary, set) = (
-        &exchange.primary,
-        situation.set_of(exchange.primary.as_str()),
-    );
-    // The controller would not create the pod of the primary while an earlier one is missing.
-    let is_awaited = set.pod_management == PodManagement::OrderedReady
-        && set
-            .ordinal_of(&candidate.name)
-            .is_some_and(|ordinal| Some(ordinal) < set.ordinal_of(primary.as_str()));
-    let recreated = Check::Set(SetHas::Pods(vec![primary.clone()]));
-    let primary_pod = old_pods
-        .iter()
-        .filter(|pod| *pod != candidate)
-        .map(|pod| Check::Pod(pod.clone(), PodIs::Deleted));
-    let requires = if is_awaited {
-        primary_pod.chain([recreated]).collect()
-    } else {
-        Vec::new()
-    };
-    steps.push(Step {
-        requires,
-        ..delete_pod(situation, candidate)
-    });
-
-    let mut rebind = exchange.rebind(primary, false);
-    rebind.requires = old_pods
-        .iter()
-        .map(|pod| Check::Pod(pod.clone(), PodIs::Deleted))
-        .collect();
-    rebind.ensures.extend(handover.started_when.clone());
-    let undo = UndoRules {
-        way_back: Some(Box::new(exchange.way_back())),
-        ..UndoRules::default()
-    };
-    let steps = steps
-        .into_iter()
-        .chain([rebind])
-        .chain(handover.take_over.clone());
-    vec![Phase {
-        outage: Some(Outage::Down),
-        undo,
-        ..Phase::of(steps)
-    }]
-}
-
-/// The candidate gets the volumes of the old primary, and all replicas follow.
-fn attach(
-    exchange: &Exchange<'_>,
-    stays_fenced: bool,
-    handover: Handover,
-    after: Vec<Step>,
-    verify_write: Option<Step>,
-) -> Phase {
-    let promoted = Promoted::new(&exchange.primary, [&exchange.candidate], &[]);
-    let mut rebind = exchange.rebind(&exchange.candidate, stays_fenced);
-    // A replica may only become ready through the steps of the engine.
-    let started = std::mem::take(&mut rebind.ensures).into_iter().take(1);
-    let mut demote = if stays_fenced {
-        Vec::new()
-    } else {
-        handover.demote
-    };
-    if let Some(first) = demote.first_mut() {
-        first.requires.splice(..0, started);
-        first.timeout = START_TIMEOUT;
+    if let Some(promoter) = &situation.engine.promoter {
+        reasons.extend(
+            situation.with_answers(|answers| (promoter.why_primary_stays)(answers, set, primary)),
+        );
     }
-    promoted.phase(
-        [rebind]
-            .into_iter()
-            .chain(after)
-            .chain(demote)
-            .chain(verify_write),
-    )
-}
-
-pub(in crate::planner) fn delete_pod(situation: &Situation<'_>, pod: &ObjectRef) -> Step {
-    let grace_seconds = situation.set_of(&pod.name).grace_seconds().max(1);
-    let undo = Undo::NotNeeded {
-        why: "the StatefulSet recreates the pod".to_owned(),
-    };
-    let effect = Effect::DeletePod {
-        pod: pod.clone(),
-        grace_seconds,
-    };
-    let terminating = Check::Pod(pod.clone(), PodIs::Terminating);
-    Step {
-        applied_when: AppliedWhen::Observed(terminating),
-        ..Step::idempotent(
-            effect,
-            undo,
-            Timeout::seconds(u64::from(grace_seconds) + 120),
-        )
-    }
+    reasons
 }

@@ -11,6 +11,7 @@ use crate::plan::{
 use crate::planner::Situation;
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>
 const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
 
 /// After a container has run for this many seconds, the back-off starts again from zero.
@@ -66,7 +67,8 @@ pub(in crate::planner) fn replace_pod(
     backoff_seconds: u64,
     is_wanted: bool,
 ) -> Option<Step> {
-    let (set, pod) = (situation.workload, situation.pod(member)?);
+    let set = situation.workload;
+    let pod = situation.pod(member)?;
     let node = situation
         .snapshot
         .nodes
@@ -96,6 +98,13 @@ pub(in crate::planner) fn replace_pod(
         .and_then(|seconds| u32::try_from(seconds).ok())
         .filter(|seconds| *seconds > 0)?;
     let is_slow = backoff_seconds >= REPLACE_FROM_SECONDS;
+    if !is_slow && !is_wanted {
+        return None;
+    }
+    if !is_schedulable || !is_same || !are_ready {
+        return None;
+    }
+
     let reason = if is_slow {
         format!("; the kubelet would wait {backoff_seconds} s to restart its container")
     } else {
@@ -111,7 +120,7 @@ pub(in crate::planner) fn replace_pod(
         pod: ObjectRef::of(&pod.meta),
         grace_seconds,
     };
-    ((is_slow || is_wanted) && is_schedulable && is_same && are_ready).then(|| Step {
+    Some(Step {
         when: When::UnlessApplied,
         applied_when,
         ..Step::idempotent(effect, undo, REQUEST_TIMEOUT)

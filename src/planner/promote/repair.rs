@@ -4,185 +4,232 @@
 //! It is planned from the current state, so it also repairs manual changes. The journal of an
 //! abandoned run adds its leftovers.
 
-use jiff::Timestamp;
-
-use super::clients::repair_routing;
+use super::checks::check_roles_known;
+use super::clients::{ClientRouting, repair_routing};
 use super::phases::{Promoted, keeping_source};
-use super::{
-    Promote, check_roles_known, common_objections, failover, member_server, two_primaries,
-    unexpected_primary,
-};
-use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
+use super::{Planning, Promote, fence, loss, member_server, role_reset, volumes};
+use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairDetails, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, RunId, SetHas, Step,
-    Timeout, Undo, UndoRules, When,
+    Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, SetHas, Step, Timeout, Undo,
+    UndoRules,
 };
 use crate::planner::{Refusal, Situation};
 
-/// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned`
-/// is a promotion that may have left temporary settings. `None` if only another member is the
-/// primary, or if nothing needs a repair.
-///
-/// # Errors
-/// If any check refuses it.
-pub fn repair(
-    situation: &Situation<'_>,
-    to: &PodName,
-    request: &Promote,
-    abandoned: Option<&Run>,
-    id: RunId,
-    now: Timestamp,
-) -> Result<Option<Plan>, Refusal> {
-    let primary = member_server(situation, to)
-        .ok()
-        .filter(|_| !super::transfer::applies(situation));
-    let Some(primary) = primary else {
-        return Ok(None);
-    };
-    let has_rivals = !situation.is_sharded() && !two_primaries::rivals(situation, to).is_empty();
-    if situation.is_primary(to) && situation.topology.has_manual_roles() && has_rivals {
-        return two_primaries::keep(situation, &primary, request, id, now).map(Some);
-    }
-    let fenced = failover::fenced_members(situation).filter(|_| situation.is_primary(to));
-    let (startable, waiting): (Vec<_>, Vec<_>) =
-        fenced.partition(|one| failover::can_start(situation, one).is_ok());
-    let fenced = startable.first().cloned();
-    let promotion = engine_steps(
-        situation,
-        &primary,
-        (fenced.as_ref(), &blocked_members(situation, to)),
-        abandoned.is_some(),
-    );
-    let Some(promotion) = promotion.or_else(|| common_steps(situation, &primary, abandoned)) else {
-        return nothing_to_repair(situation, &waiting);
-    };
-    let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
-    let is_promotion = !promotion.promote.is_empty();
-    let rejoin = fenced.iter().map(|fenced| {
-        failover::rejoin(
-            situation,
-            fenced,
-            promotion.rejoin.clone(),
-            promotion.demote_on_return.clone(),
-        )
-    });
-    let promoted = Promoted::new(
-        to,
-        fenced.iter().map(|fenced| &fenced.pod),
-        &promotion.promote,
-    );
-    let guarded = |steps: Vec<Step>| {
-        steps
-            .into_iter()
-            .map(|step| guard(step, to))
-            .collect::<Vec<_>>()
-    };
-    let phases = [
-        promotion_phase(situation, to, promotion.promote),
-        promoted.redirecting(guarded(clients.steps)),
-        promoted.phase(guarded(promotion.after)),
-        Phase {
-            on_failure: OnFailure::Conclude,
-            ..promoted.phase(guarded(rejoin.flatten().collect()))
-        },
-    ];
-    if phases.iter().all(|phase| phase.steps.is_empty()) && promotion.objections.is_empty() {
-        return nothing_to_repair(situation, &waiting);
-    }
-    let mut objections = [
-        common_objections(situation),
-        promotion.objections,
-        clients.objections,
-    ]
-    .concat();
-    if is_promotion {
-        objections.extend(super::role_reset::check_fixed_roles(situation));
-        objections.extend(super::role_reset::check_persistent(situation, to));
-        objections.extend(super::role_reset::check_roles_last(
-            situation,
-            situation.database.rows.iter().map(|row| &row.pod),
-        ));
-    }
-    if let Some((run, fenced)) = request.last_fencing.as_ref().zip(fenced.as_ref()) {
-        objections.extend(check_promoted(situation, run, to, fenced));
-        objections.extend(check_comparable(situation, run, fenced));
-        objections.extend(check_same_volumes(situation, run, to, fenced));
-    }
-    objections.extend(
-        request
-            .expected
-            .as_ref()
-            .filter(|pod| !situation.is_primary(pod))
-            .map(|expected| {
-                if situation.is_primary(to) {
-                    return unexpected_primary(to, expected);
-                }
-                let rule = format!("the expected primary is {expected} (--expected-primary)");
-                Rule::ExpectedPrimary
-                    .permanent("no member is the primary")
-                    .limit(rule)
-            }),
-    );
-    let accepted = request
-        .overrides
-        .accept(objections)
-        .map_err(|objections| Refusal {
-            operation: format!("{}, repair with {to} as the primary", situation.display()),
-            objections,
-        })?;
-    let summary = summary(situation, to, fenced.as_ref());
-    let goal = Goal::Promote {
-        from: None,
-        to: to.clone(),
-        failover: false,
-    };
-    let confirmations = fenced
-        .iter()
-        .map(failover::data_loss_confirmation)
-        .collect();
-    let absent = startable
-        .iter()
-        .skip(1)
-        .chain(&waiting)
-        .map(|one| failover::absent(situation, one))
-        .collect();
-    let plan = Plan {
-        summary,
-        notes: promotion.notes,
-        interim_notes: promotion.interim_notes,
-        confirmations,
-        absent,
-        ..situation.plan(id, now, goal, accepted)
-    };
-    Ok(Some(
-        keeping_source(plan.with_phases(phases)).with_step_timeout(request.step_timeout),
-    ))
+/// Timeout of each step that cleans up after an abandoned run.
+const CLEANUP_TIMEOUT: Timeout = Timeout::seconds(60);
+
+/// See [`Method::Repair`](super::Method::Repair).
+pub struct Repair {
+    /// The member that is or becomes the primary.
+    pub(super) primary: MemberServer,
+    /// The fenced member that rejoins in this run.
+    rejoining: Option<FailedPrimary>,
+    /// The other fenced members.
+    still_fenced: Vec<FailedPrimary>,
+    promotion: Promotion<RepairDetails>,
+    clients: ClientRouting,
 }
 
-/// The user who asks for a repair while a member is `waiting` wants it to rejoin.
-fn nothing_to_repair(
-    situation: &Situation<'_>,
-    waiting: &[FailedPrimary],
-) -> Result<Option<Plan>, Refusal> {
-    let Some((pod, why)) = waiting
-        .iter()
-        .find_map(|one| Some((&one.pod, failover::can_start(situation, one).err()?)))
-    else {
-        return Ok(None);
-    };
+impl Repair {
+    /// Finds the repair with the `requested` member as the primary or, if there is no primary, with
+    /// the first member that loses no data. `None` if only another member is the primary, or if
+    /// nothing needs a repair.
+    ///
+    /// # Errors
+    /// If only the rejoin of a member is missing, and that member cannot start.
+    pub(super) fn if_needed(
+        situation: &Situation<'_>,
+        requested: Option<&PodName>,
+        request: &Promote,
+    ) -> Result<Option<Self>, Refusal> {
+        let members = situation
+            .statefulsets()
+            .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
+        let is_choice = |member: &PodName| match requested {
+            Some(to) => member == to,
+            None => !situation.is_primary(member),
+        };
+
+        let mut first_refused = None;
+        for member in members.filter(is_choice) {
+            let Some(repair) = Self::with_primary(situation, &member, request)? else {
+                return Ok(None);
+            };
+            if request
+                .overrides
+                .remaining(repair.objections(situation, request))
+                .is_empty()
+            {
+                return Ok(Some(repair));
+            }
+            first_refused.get_or_insert(repair);
+        }
+        Ok(first_refused)
+    }
+
+    fn with_primary(
+        situation: &Situation<'_>,
+        to: &PodName,
+        request: &Promote,
+    ) -> Result<Option<Self>, Refusal> {
+        let Ok(primary) = member_server(situation, to) else {
+            return Ok(None);
+        };
+        let is_primary = situation.is_primary(to);
+        let abandoned = request.abandoned.as_ref();
+
+        // One fenced member rejoins in each run, and only under a member that is the primary
+        // already.
+        let mut rejoining = None;
+        let mut still_fenced = Vec::new();
+        if is_primary {
+            for fenced in fence::fenced_members(situation) {
+                if rejoining.is_none() && fence::can_start(situation, &fenced).is_ok() {
+                    rejoining = Some(fenced);
+                } else {
+                    still_fenced.push(fenced);
+                }
+            }
+        }
+
+        let blocked = blocked_members(situation, to);
+        let promotion = engine_steps(
+            situation,
+            &primary,
+            rejoining.as_ref(),
+            &blocked,
+            abandoned.is_some(),
+        )
+        .or_else(|| steps_without_engine(situation, &primary, abandoned));
+        let clients = match promotion {
+            Some(_) => repair_routing(situation, &primary, abandoned.map(|run| &run.plan)),
+            None => ClientRouting::unchanged(situation, to),
+        };
+        let repair = Self {
+            primary,
+            rejoining,
+            still_fenced,
+            promotion: promotion.unwrap_or_default(),
+            clients,
+        };
+        if repair.is_needed() {
+            return Ok(Some(repair));
+        }
+
+        // The user who asks for a repair while a member is fenced wants that member to rejoin.
+        for fenced in &repair.still_fenced {
+            if let Err(why) = fence::can_start(situation, fenced) {
+                return Err(cannot_rejoin(situation, &fenced.pod, why));
+            }
+        }
+        // The test of a write is then the only step.
+        if is_primary && request.verify_write {
+            return Ok(Some(repair));
+        }
+        Ok(None)
+    }
+
+    fn is_needed(&self) -> bool {
+        let promotion = &self.promotion;
+        !promotion.objections.is_empty()
+            || !promotion.promote.is_empty()
+            || !promotion.after.is_empty()
+            || promotion.details.rejoin.is_some()
+            || !self.clients.steps.is_empty()
+    }
+
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let to = &self.primary.name();
+        let mut found = self.promotion.objections.clone();
+        found.extend(self.clients.objections.clone());
+
+        if !self.promotion.promote.is_empty() {
+            let members = situation.database.rows.iter().map(|row| &row.pod);
+            found.extend(role_reset::check_fixed_roles(situation));
+            found.extend(role_reset::check_persistent(situation, to));
+            found.extend(role_reset::check_roles_last(situation, members));
+        }
+
+        if let Some(run) = &request.last_fencing
+            && let Some(fenced) = &self.rejoining
+        {
+            found.extend(check_promoted(situation, run, to, fenced));
+            found.extend(check_comparable(situation, run, fenced));
+            found.extend(check_same_volumes(situation, run, to, fenced));
+        }
+        found
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Plan {
+        let situation = planning.situation;
+        let Self {
+            primary,
+            rejoining,
+            still_fenced,
+            promotion,
+            clients,
+        } = self;
+        let to = &primary.name();
+        let mut plan = Plan {
+            summary: summary(situation, to, rejoining.as_ref()),
+            notes: promotion.notes.clone(),
+            interim_notes: promotion.interim_notes.clone(),
+            absent: still_fenced
+                .iter()
+                .map(|fenced| fence::left_down(situation, fenced))
+                .collect(),
+            ..planning.empty_plan(Goal::Promote {
+                from: None,
+                to: to.clone(),
+                failover: false,
+            })
+        };
+
+        // Promote the member, unless it is the primary already.
+        let mut phases = vec![promotion_phase(situation, to, promotion.promote.clone())];
+        let promoted = Promoted::new(
+            to,
+            rejoining.iter().map(|fenced| &fenced.pod),
+            &promotion.promote,
+        );
+
+        // Redirect the clients, and attach the members that run.
+        phases.push(promoted.redirecting(guarded(clients.steps.clone(), to)));
+        phases.push(promoted.phase(guarded(promotion.after.clone(), to)));
+        phases.push(promoted.phase(guarded(clients.write_test(planning, primary), to)));
+
+        // Let a fenced member rejoin, which discards its unreplicated data.
+        if let Some(fenced) = rejoining {
+            plan.confirmations.push(loss::confirmation(fenced));
+            let steps = fence::rejoin(situation, fenced, promotion.details.rejoin.as_ref());
+            phases.push(Phase {
+                on_failure: OnFailure::Conclude,
+                ..promoted.phase(guarded(steps, to))
+            });
+        }
+        keeping_source(plan.with_phases(phases))
+    }
+}
+
+fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refusal {
     let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, situation.namespace()]);
     let objection = Rule::Node
         .transient(why)
-        .limit(format!("{pod} must be able to start"));
-    Err(Refusal {
-        operation: format!("{}, rejoin of {pod}", situation.display()),
-        objections: vec![objection.hint(text!(
+        .limit(format!("{pod} must be able to start"))
+        .hint(text!(
             "wait for that, or give {pod} a new volume: {}",
             rebuild
-        ))],
-    })
+        ));
+    Refusal {
+        operation: format!("{}, rejoin of {pod}", situation.display()),
+        objections: vec![objection],
+    }
 }
 
 fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> String {
@@ -218,16 +265,19 @@ fn promotion_phase(situation: &Situation<'_>, to: &PodName, mut steps: Vec<Step>
     }
 }
 
-/// A repair runs only while its primary has that role, and is not reverted.
-pub(super) fn guard(mut step: Step, primary: &PodName) -> Step {
-    step.requires
-        .push(Check::Roles(RolesHave::Primary(primary.clone())));
-    if !step.undo.is_final() {
-        step.undo = Undo::NotNeeded {
-            why: "a repair is never reverted".to_owned(),
-        };
+/// The steps of a repair run only while its primary has that role, and are not reverted.
+pub(super) fn guarded(steps: impl IntoIterator<Item = Step>, primary: &PodName) -> Vec<Step> {
+    let mut steps = Vec::from_iter(steps);
+    for step in &mut steps {
+        step.requires
+            .push(Check::Roles(RolesHave::Primary(primary.clone())));
+        if !step.undo.is_final() {
+            step.undo = Undo::NotNeeded {
+                why: "a repair is never reverted".to_owned(),
+            };
+        }
     }
-    step
+    steps
 }
 
 fn other_members<'s>(
@@ -245,7 +295,7 @@ fn other_members<'s>(
 /// The members that cannot respond before a fenced one has rejoined under `primary`: all fenced
 /// ones, and those whose pods are not created (`OrderedReady`).
 pub(super) fn blocked_members(situation: &Situation<'_>, primary: &PodName) -> Vec<PodName> {
-    let fenced: Vec<PodName> = failover::fenced_members(situation)
+    let fenced: Vec<PodName> = fence::fenced_members(situation)
         .map(|member| member.pod)
         .collect();
     if fenced.is_empty() || !situation.is_primary(primary) {
@@ -268,22 +318,23 @@ fn check_promoted(
 ) -> Option<Objection> {
     let to = fencing.plan.goal.new_primary()?;
     let is_blocked = !situation.is_fenced(to) && blocked_members(situation, primary).contains(to);
-    (is_blocked && fencing.has_started_point_of_no_return()).then(|| {
-        let measured = format!(
-            "{to} was promoted by run {}, and has no running pod",
-            fencing.plan.id
-        );
-        let limit = format!(
-            "{to} could start as a second primary once {} has rejoined",
-            fenced.pod
-        );
+    if !is_blocked || !fencing.has_started_point_of_no_return() {
+        return None;
+    }
+    Some(
         Rule::RoleUnconfirmed
-            .unknown(measured)
-            .limit(limit)
+            .unknown(format!(
+                "{to} was promoted by run {}, and has no running pod",
+                fencing.plan.id
+            ))
+            .limit(format!(
+                "{to} could start as a second primary once {} has rejoined",
+                fenced.pod
+            ))
             .hint(format!(
                 "first save the data of {to}, and delete its PVCs so that it is re-cloned"
-            ))
-    })
+            )),
+    )
 }
 
 /// Refuses the rejoin of volumes whose transactions cannot be compared with those of the primary
@@ -293,21 +344,24 @@ fn check_comparable(
     fencing: &Run,
     fenced: &FailedPrimary,
 ) -> Option<Objection> {
-    (matches!(fencing.plan.goal, Goal::Exchange { .. }) && !super::exchange::can_rejoin(situation))
-        .then(|| {
-            let rebuild = kubectl(
-                "stateful rebuild {} -n {}",
-                &[&fenced.pod, situation.namespace()],
-            );
-            let measured = format!(
+    if !matches!(fencing.plan.goal, Goal::Exchange { .. }) || volumes::can_rejoin(situation) {
+        return None;
+    }
+    let rebuild = kubectl(
+        "stateful rebuild {} -n {}",
+        &[&fenced.pod, situation.namespace()],
+    );
+    Some(
+        Rule::History
+            .permanent(format!(
                 "{} has the volumes of the old primary, whose binary log has ended",
                 fenced.pod
-            );
-            Rule::History.permanent(measured).hint(text!(
+            ))
+            .hint(text!(
                 "give it a new volume, and keep the old one: {}",
                 rebuild
-            ))
-        })
+            )),
+    )
 }
 
 /// Refuses if the primary has got new volumes since the run that has fenced a member. Redis has no
@@ -318,32 +372,36 @@ fn check_same_volumes(
     to: &PodName,
     fenced: &FailedPrimary,
 ) -> Option<Objection> {
-    (!situation.has_planned_claims(&fencing.plan, situation.pod(to)?)).then(|| {
-        let measured = format!(
-            "{to} has new PVCs since run {}, and may have started empty",
-            fencing.plan.id
-        );
-        let rule = format!(
-            "the fenced {} may have the only copy of the data",
-            fenced.pod
-        );
+    if situation.has_planned_claims(&fencing.plan, situation.pod(to)?) {
+        return None;
+    }
+    Some(
         Rule::EmptyPrimary
-            .unknown(measured)
-            .limit(rule)
+            .unknown(format!(
+                "{to} has new PVCs since run {}, and may have started empty",
+                fencing.plan.id
+            ))
+            .limit(format!(
+                "the fenced {} may have the only copy of the data",
+                fenced.pod
+            ))
             .hint(format!(
                 "first check that {to} has the data, or save the data of {}",
                 fenced.pod
-            ))
-    })
+            )),
+    )
 }
 
 /// Lets the engine attach all members but the `blocked` ones, and plan the rejoin of `fenced`.
+/// `None` if the roles do not allow that.
 pub(super) fn engine_steps(
     situation: &Situation<'_>,
     primary: &MemberServer,
-    (fenced, blocked): (Option<&FailedPrimary>, &[PodName]),
+    fenced: Option<&FailedPrimary>,
+    blocked: &[PodName],
     has_leftovers: bool,
-) -> Option<Promotion> {
+) -> Option<Promotion<RepairDetails>> {
+    let promoter = situation.engine.promoter.as_ref()?;
     let to = primary.name();
     let has_other_primary = situation
         .topology
@@ -352,81 +410,86 @@ pub(super) fn engine_steps(
     if has_other_primary
         || !situation.topology.has_manual_roles()
         || !check_roles_known(situation, blocked).is_empty()
+        || primary.host.is_none()
     {
         return None;
     }
-    let replicas = other_members(situation, &to).filter(|pod| !blocked.contains(pod));
+
+    let mut replicas = Vec::new();
+    for pod in other_members(situation, &to) {
+        if !blocked.contains(pod) {
+            replicas.push(member_server(situation, pod).ok()?);
+        }
+    }
     let request = RepairRequest {
         workload: situation.workload,
-        primary: primary.host.as_ref().map(|_| primary.clone())?,
+        primary: primary.clone(),
+        replicas,
         fenced,
-        replicas: replicas
-            .map(|pod| member_server(situation, pod).ok())
-            .collect::<Option<_>>()?,
         has_leftovers,
     };
-    situation
-        .with_answers(|answers| (situation.engine.promoter.as_ref()?.repair)(answers, &request))
+    situation.with_answers(|answers| (promoter.repair)(answers, &request))
 }
 
-/// Plans a repair without steps of the engine. Either the roles do not allow one, or a failover
-/// manager attaches the replicas itself: then only the preparations of the abandoned run are
-/// reverted, such as a priority.
-fn common_steps(
+/// Plans a repair for which the engine has no steps. Either the roles do not allow one, or a
+/// failover manager attaches the replicas itself: then only leftovers are removed.
+fn steps_without_engine(
     situation: &Situation<'_>,
     primary: &MemberServer,
     abandoned: Option<&Run>,
-) -> Option<Promotion> {
+) -> Option<Promotion<RepairDetails>> {
     let to = &primary.name();
     if !situation.is_primary(to) {
         return None;
     }
+
     let mut objections = check_roles_known(situation, &blocked_members(situation, to));
-    let others = situation
-        .topology
-        .primaries()
-        .filter(|member| member.pod != *to && !situation.is_sharded());
-    objections.extend(others.map(|other| {
-        let measured = format!("{to} and {} both accept writes", other.pod);
-        Rule::TwoPrimaries
-            .permanent(measured)
-            .limit("each may have data that the other lacks")
-            .hint("stop the writes to one of them, save its data, and re-clone it")
-    }));
-    let Some(run) = abandoned else {
-        let after = situation.manager_cleanup(false);
-        return (!objections.is_empty() || !after.is_empty()).then(|| Promotion {
-            objections,
-            after,
-            ..Promotion::default()
-        });
+    for other in situation.topology.primaries() {
+        if other.pod != *to && !situation.is_sharded() {
+            objections.push(
+                Rule::TwoPrimaries
+                    .permanent(format!("{to} and {} both accept writes", other.pod))
+                    .limit("each may have data that the other lacks")
+                    .hint("stop the writes to one of them, save its data, and re-clone it"),
+            );
+        }
+    }
+
+    let after = match abandoned {
+        Some(run) => revert_preparations(situation, primary, run),
+        None => situation.manager_cleanup(false),
     };
+    if objections.is_empty() && after.is_empty() {
+        return None;
+    }
+    Some(Promotion {
+        objections,
+        after,
+        ..Promotion::default()
+    })
+}
+
+/// The steps that revert the preparations of an abandoned run, such as a priority.
+fn revert_preparations(situation: &Situation<'_>, primary: &MemberServer, run: &Run) -> Vec<Step> {
+    let start_of_downtime = run.plan.downtime().map(|steps| *steps.start());
     let end = run
         .plan
         .point_of_no_return()
-        .or(run.plan.downtime().map(|steps| *steps.start()))
+        .or(start_of_downtime)
         .unwrap_or_default();
     let is_preparation = |step: &&Step| {
         matches!(step.effect, Effect::Command { .. })
             && run.plan.steps().take(end).any(|early| early == *step)
     };
-    // With this step there is always a run, whose journal records that the leftovers are gone.
-    let confirm = Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: Effect::Wait {
-            description: "wait for all members to be ready".to_owned(),
-        },
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))],
-        undo: Undo::NotNeeded {
-            why: "waiting changes nothing".to_owned(),
-        },
-        timeout: Timeout::seconds(60),
-    };
-    // The journal may be forged, so only harmless operations are taken from it, without their
-    // texts, checks and undo.
-    let cleanup = |reversal: Step| {
+
+    let mut steps = Vec::new();
+    for reversal in run
+        .changes()
+        .filter(is_preparation)
+        .filter_map(Step::reversed)
+    {
+        // The journal may be forged, so only harmless operations are taken from it, without their
+        // texts, checks and undo.
         let Effect::Command {
             pod,
             container,
@@ -434,44 +497,41 @@ fn common_steps(
             description: _,
         } = reversal.effect
         else {
-            return None;
+            continue;
         };
+        if !crate::engines::is_cleanup(&operation) {
+            continue;
+        }
         let description = format!(
             "revert a preparation of the abandoned run on {}: {operation}",
             pod.name
         );
+        let effect = Effect::Command {
+            pod,
+            container,
+            description,
+            operation,
+        };
         let undo = Undo::NotNeeded {
             why: "it was only needed for the abandoned run".to_owned(),
         };
-        crate::engines::is_cleanup(&operation).then(|| Step {
-            effect: Effect::Command {
-                pod,
-                container,
-                description,
-                operation,
-            },
-            requires: situation
-                .engine
-                .promoter
-                .iter()
-                .flat_map(|promoter| (promoter.manager.stays_primary)(primary))
-                .collect(),
-            ensures: Vec::new(),
-            undo,
-            ..confirm.clone()
-        })
+        let mut step = Step::idempotent(effect, undo, CLEANUP_TIMEOUT);
+        if let Some(promoter) = &situation.engine.promoter {
+            step.requires = (promoter.manager.stays_primary)(primary);
+        }
+        steps.push(step);
+    }
+
+    // With this step there is always a run, whose journal records that the leftovers are gone.
+    let wait = Effect::Wait {
+        description: "wait for all members to be ready".to_owned(),
     };
-    let reversals = run
-        .changes()
-        .filter(is_preparation)
-        .filter_map(Step::reversed);
-    let after = reversals
-        .filter_map(cleanup)
-        .chain([confirm.clone()])
-        .collect();
-    Some(Promotion {
-        objections,
-        after,
-        ..Promotion::default()
-    })
+    let undo = Undo::NotNeeded {
+        why: "waiting changes nothing".to_owned(),
+    };
+    steps.push(Step {
+        ensures: vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))],
+        ..Step::idempotent(wait, undo, CLEANUP_TIMEOUT)
+    });
+    steps
 }

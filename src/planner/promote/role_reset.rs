@@ -65,7 +65,7 @@ pub(in crate::planner) fn start_script(
         .template
         .containers
         .iter()
-        .any(|one| one.name == server && !one.uses_image_entrypoint);
+        .any(|container| container.name == server && !container.uses_image_entrypoint);
     has_command.then(|| format!("container {server} has its own command"))
 }
 
@@ -75,14 +75,15 @@ pub(in crate::planner) fn check_persistent(
     member: &PodName,
 ) -> Option<Objection> {
     let has_claims = |row: &Row| !row.claims.is_empty();
-    let rows = || situation.database.rows.iter();
-    (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(
-        || {
-            let measured = format!("{member} has no PVC");
-            Rule::EmptyPrimary
-                .permanent(measured)
-                .limit("the data of the primary must survive its pod")
-        },
+    let rows = &situation.database.rows;
+    let own = rows.iter().find(|row| row.pod == *member)?;
+    if has_claims(own) || !rows.iter().any(has_claims) {
+        return None;
+    }
+    Some(
+        Rule::EmptyPrimary
+            .permanent(format!("{member} has no PVC"))
+            .limit("the data of the primary must survive its pod"),
     )
 }
 

@@ -1,274 +1,174 @@
-//! A promotion in a cluster that elects: its leader hands over. The cluster fences the old leader,
-//! and clients follow by themselves.
+//! The methods for a cluster that elects its leader. The cluster fences the old leader, and clients
+//! follow by themselves.
 
-use jiff::Timestamp;
-
-use super::{
-    Candidate, Promote, check_queried, check_ready, common_objections, member_server, refusal,
-    unexpected_primary,
-};
-use crate::analyze::facts::Row;
+use super::{Planning, Promote, candidates, checks, member_server, phases};
 use crate::engine::{LeaderTransfer, Leadership, Transfer, TransferRequest};
-use crate::model::{Known, Objection, PodName, Role, Rule};
+use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
-use crate::plan::{
-    Check, Goal, OnFailure, OnInterruption, Outage, Phase, Plan, RunId, SafeTo, Step, Timeout, Undo,
-};
-use crate::planner::{Refusal, Situation};
+use crate::plan::{Check, Goal, Outage, Phase, Plan, Step, Timeout, Undo};
+use crate::planner::Situation;
 
 /// Timeout of an election.
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// Whether the promotions of this database are transfers.
+/// Whether the members of this database elect one leader, which can be asked to step down.
 pub(super) fn applies(situation: &Situation<'_>) -> bool {
     situation.engine.leader_transfer.planner().is_some()
 }
 
-/// Whether the members choose the next leader, so that `promote` has no candidates.
-pub fn is_step_down(situation: &Situation<'_>) -> bool {
-    matches!(
-        situation.engine.leader_transfer,
-        LeaderTransfer::StepDown(_)
-    )
-}
-
-/// The members that follow the leader, each with the reasons against it.
-pub(super) fn candidates(
-    situation: &Situation<'_>,
-    request: &Promote,
-) -> Result<Vec<Candidate>, Refusal> {
-    let leader = find_leader(situation, request)
-        .map_err(|objections| refusal(situation, None, request, objections))?;
-    let candidate = |row: &Row| {
-        let of_engine = plan_steps(situation, &leader, Some(&row.pod), request).err();
-        Candidate {
-            row: row.clone(),
-            objections: check_ready(row).into_iter().chain(of_engine).collect(),
-        }
-    };
-    Ok(followers(situation, &leader).map(candidate).collect())
-}
-
-/// Plans the transfer to a member; without one, the step-down of the leader.
-///
-/// # Errors
-/// If any check refuses it.
-pub fn transfer(
-    situation: &Situation<'_>,
-    to: Option<&PodName>,
-    request: &Promote,
-    id: RunId,
-    now: Timestamp,
-) -> Result<Plan, Refusal> {
-    let refuse = |objections| refusal(situation, to, request, objections);
-    let from = find_leader(situation, request).map_err(refuse)?;
-    let accepted = request
-        .overrides
-        .accept(common_objections(situation))
-        .map_err(refuse)?;
-    if let Some(objection) = check_successor(situation, &from, to) {
-        return Err(refuse(vec![objection]));
-    }
-    let Transfer {
-        summary,
-        notes,
-        before,
-        effect,
-    } = plan_steps(situation, &from, to, request).map_err(|one| refuse(vec![one]))?;
-
-    let (goal, is_done) = match to {
-        Some(to) => (
-            Goal::Promote {
-                from: Some(from.clone()),
-                to: to.clone(),
-                failover: false,
-            },
-            Leadership::Leads.check(to.as_str()),
-        ),
-        None => (
-            Goal::StepDown { pod: from.clone() },
-            Leadership::IsLed.check(from.as_str()),
-        ),
-    };
-    let hand_over = Step::observed(
-        effect,
-        is_done,
-        Undo::NotNeeded {
-            why: "another `promote` moves the role again".to_owned(),
-        },
-        TIMEOUT,
-    );
-    // Nothing is left to finish after a stop, and a later attempt needs new checks.
-    let rules = Phase {
-        on_failure: OnFailure::RollBack,
-        on_interruption: OnInterruption::RollBack,
-        ..Phase::default()
-    };
-    let phases = [
-        rules.with(before),
-        Phase {
-            outage: Some(Outage::Down),
-            ..rules.with([hand_over])
-        },
-    ];
-    let mut plan = Plan {
-        summary: summary.to_owned(),
-        notes,
-        ..situation.plan(id, now, goal, accepted)
-    }
-    .with_phases(phases);
-    if let Some(first) = plan.steps_mut().next() {
-        first.requires.push(to.map_or_else(
-            || Leadership::Leads.check(from.as_str()),
-            |to| Check::Safe(SafeTo::Promote(to.clone())),
-        ));
-    }
-    Ok(plan.with_step_timeout(request.step_timeout))
-}
-
-/// Whether each shard elects a leader of its own, which `promote --to` can choose.
-pub fn has_shard_leaders(situation: &Situation<'_>) -> bool {
-    matches!(
-        situation.engine.leader_transfer,
-        LeaderTransfer::OfShards(_)
-    )
-}
-
-/// Plans to make a member the leader of all its shards; a plan without steps if it is.
-///
-/// # Errors
-/// If any check refuses it.
-pub fn lead_shards(
+/// The reasons against a transfer to a member.
+pub(super) fn objections(
     situation: &Situation<'_>,
     to: &PodName,
     request: &Promote,
-    id: RunId,
-    now: Timestamp,
-) -> Result<Plan, Refusal> {
-    let refuse = |objections| refusal(situation, Some(to), request, objections);
-    let LeaderTransfer::OfShards(plan_step) = situation.engine.leader_transfer else {
-        return Err(refuse(vec![
-            Rule::Unsupported.permanent("its shards have no leaders"),
-        ]));
+) -> Vec<Objection> {
+    let leader = match find_leader(situation, request) {
+        Ok(leader) => leader,
+        Err(objection) => return vec![objection],
     };
-    let accepted = request
-        .overrides
-        .accept(common_objections(situation))
-        .map_err(refuse)?;
-    let step = member_server(situation, to)
-        .and_then(|to| situation.with_answers(|answers| plan_step(answers, &to)));
-    let phase = Phase {
-        outage: Some(Outage::Down),
-        ..Phase::of(step.map_err(|one| refuse(vec![one]))?)
-    };
-    let summary = "no data loss; writes to these shards fail for about a second".to_owned();
-    let plan = Plan {
-        summary,
-        ..situation.plan(id, now, Goal::LeadShards { pod: to.clone() }, accepted)
-    };
-    Ok(plan
-        .with_phases([phase])
-        .with_step_timeout(request.step_timeout))
+    let mut found = Vec::from_iter(candidates::check_ready(situation, to));
+    found.extend(ask_engine(situation, &leader, Some(to), request).err());
+    found
 }
 
-/// The only leader, or the reasons against any transfer.
-fn find_leader(situation: &Situation<'_>, request: &Promote) -> Result<PodName, Vec<Objection>> {
-    let mut found = request.overrides.remaining(common_objections(situation));
+/// The leader hands over to a chosen member.
+pub(super) fn plan_transfer(planning: &Planning<'_>, to: &PodName) -> Result<Plan, Vec<Objection>> {
+    let Planning {
+        situation, request, ..
+    } = planning;
+    let from = find_leader(situation, request).map_err(|objection| vec![objection])?;
+    let transfer =
+        ask_engine(situation, &from, Some(to), request).map_err(|objection| vec![objection])?;
+
+    let goal = Goal::Promote {
+        from: Some(from),
+        to: to.clone(),
+        failover: false,
+    };
+    let plan = hand_over(
+        planning,
+        goal,
+        transfer,
+        Leadership::Leads.check(to.as_str()),
+    );
+    Ok(phases::rechecking(plan, to))
+}
+
+/// The leader steps down, and the members elect another.
+pub(super) fn plan_step_down(
+    planning: &Planning<'_>,
+    requested: Option<&PodName>,
+) -> Result<Plan, Vec<Objection>> {
+    let Planning {
+        situation, request, ..
+    } = planning;
+    let from = find_leader(situation, request).map_err(|objection| vec![objection])?;
+    if candidates::followers(situation).is_empty() {
+        return Err(vec![
+            Rule::NoReplica.permanent(format!("no member follows {from}")),
+        ]);
+    }
+    let transfer =
+        ask_engine(situation, &from, requested, request).map_err(|objection| vec![objection])?;
+
+    let goal = Goal::StepDown { pod: from.clone() };
+    let mut plan = hand_over(
+        planning,
+        goal,
+        transfer,
+        Leadership::IsLed.check(from.as_str()),
+    );
+    if let Some(first) = plan.steps_mut().next() {
+        first.requires.push(Leadership::Leads.check(from.as_str()));
+    }
+    Ok(plan)
+}
+
+/// A member becomes the leader of all its shards.
+pub(super) fn plan_lead_shards(planning: &Planning<'_>, to: &PodName, step: &Step) -> Plan {
+    let plan = Plan {
+        summary: "no data loss; writes to these shards fail for about a second".to_owned(),
+        ..planning.empty_plan(Goal::LeadShards { pod: to.clone() })
+    };
+    plan.with_phases([Phase {
+        outage: Some(Outage::Down),
+        ..Phase::of([step.clone()])
+    }])
+}
+
+fn hand_over(planning: &Planning<'_>, goal: Goal, transfer: Transfer, is_done: Check) -> Plan {
+    let undo = Undo::NotNeeded {
+        why: "another `promote` moves the role again".to_owned(),
+    };
+    let step = Step::observed(transfer.effect, is_done, undo, TIMEOUT);
+
+    // Nothing is left to finish after a stop, and a later attempt needs new checks.
+    let rules = phases::rolling_back();
+    let prepare = rules.with(transfer.before);
+    let elect = Phase {
+        outage: Some(Outage::Down),
+        ..rules.with([step])
+    };
+
+    let plan = Plan {
+        summary: transfer.summary.to_owned(),
+        notes: transfer.notes,
+        ..planning.empty_plan(goal)
+    };
+    plan.with_phases([prepare, elect])
+}
+
+/// The only leader, or the reason against any transfer.
+pub(super) fn find_leader(
+    situation: &Situation<'_>,
+    request: &Promote,
+) -> Result<PodName, Objection> {
     let leaders: Vec<&PodName> = situation
         .topology
         .leaders()
         .map(|member| &member.pod)
         .collect();
     let status = text!("{} shows what is wrong", situation.command("status", ""));
-    found.extend(match (&leaders[..], &request.expected) {
-        ([], _) => Some(check_queried(situation).unwrap_or_else(|| {
-            let limit = format!(
-                "{} elects one by itself while a majority of its voters is up",
-                situation.engine.title
-            );
-            Rule::NoPrimary
+    match leaders[..] {
+        [] => {
+            if let Some(objection) = checks::check_queried(situation) {
+                return Err(objection);
+            }
+            Err(Rule::NoPrimary
                 .transient("no member is known to be elected")
-                .limit(limit)
-                .hint(&status)
-        })),
-        ([leader], _) if request.failover.is_some() => Some(
-            Rule::PrimaryResponds
-                .permanent(format!("{leader} is elected, and responds"))
-                .hint("omit --failover"),
-        ),
-        ([leader], Some(expected)) if *leader != expected => {
-            Some(unexpected_primary(leader, expected))
+                .limit(format!(
+                    "{} elects one by itself while a majority of its voters is up",
+                    situation.engine.title
+                ))
+                .hint(status))
         }
-        ([_], _) => None,
-        (several, _) => Some(
-            Rule::TwoPrimaries
-                .permanent(format!("{} accept writes", list(several)))
-                .hint(status),
-        ),
-    });
-    leaders
-        .first()
-        .filter(|_| found.is_empty())
-        .map(|leader| (*leader).clone())
-        .ok_or(found)
-}
-
-fn followers<'s>(
-    situation: &'s Situation<'_>,
-    leader: &'s PodName,
-) -> impl Iterator<Item = &'s Row> {
-    let rows = situation
-        .database
-        .rows
-        .iter()
-        .filter(move |row| row.wanted && row.pod != *leader);
-    rows.filter(|row| matches!(row.role, Known::Value(Role::Replica | Role::Peer)))
-}
-
-/// Why the requested member, or without one any other, cannot take over.
-fn check_successor(
-    situation: &Situation<'_>,
-    leader: &PodName,
-    to: Option<&PodName>,
-) -> Option<Objection> {
-    let mut possible =
-        followers(situation, leader).filter(|row| to.is_none_or(|to| *to == row.pod));
-    match (to, possible.next()) {
-        (Some(_), _) if is_step_down(situation) => {
-            let measured = format!("{} cannot be told whom to elect", situation.engine.title);
-            Some(
-                Rule::Unsupported
-                    .permanent(measured)
-                    .hint(format!("omit --to, and {leader} steps down")),
-            )
-        }
-        (Some(_), Some(row)) => check_ready(row),
-        (Some(to), None) => Some(super::not_a_replica(situation, to)),
-        (None, Some(_)) => None,
-        (None, None) => Some(Rule::NoReplica.permanent(format!("no member follows {leader}"))),
+        [leader] if request.failover.is_some() => Err(Rule::PrimaryResponds
+            .permanent(format!("{leader} is elected, and responds"))
+            .hint("omit --failover")),
+        [leader] => Ok(leader.clone()),
+        _ => Err(Rule::TwoPrimaries
+            .permanent(format!("{} accept writes", list(&leaders)))
+            .hint(status)),
     }
 }
 
-fn plan_steps(
+fn ask_engine(
     situation: &Situation<'_>,
     leader: &PodName,
     to: Option<&PodName>,
     request: &Promote,
 ) -> Result<Transfer, Objection> {
-    let unsupported = |what: &str| {
-        Rule::Unsupported.permanent(format!(
-            "{what} is not supported for {}",
-            situation.engine.title
-        ))
+    let title = situation.engine.title;
+    let leader_transfer = situation.engine.leader_transfer;
+    let Some(plan) = leader_transfer.planner() else {
+        return Err(Rule::Unsupported.permanent(format!("a transfer is not supported for {title}")));
     };
-    if request.verify_write {
-        return Err(unsupported("testing a write").hint("omit --verify-write"));
+    if to.is_some() && matches!(leader_transfer, LeaderTransfer::StepDown(_)) {
+        return Err(Rule::Unsupported
+            .permanent(format!("{title} cannot be told whom to elect"))
+            .hint(format!("omit --to, and {leader} steps down")));
     }
-    let plan = situation
-        .engine
-        .leader_transfer
-        .planner()
-        .ok_or_else(|| unsupported("a transfer"))?;
+
     let request = TransferRequest {
         workload: situation.set_of(leader.as_str()),
         leader: member_server(situation, leader)?,

@@ -4,202 +4,212 @@
 //! A member that is down counts as one of them if it may start as a primary.
 
 use itertools::Itertools;
-use jiff::Timestamp;
 
-use super::clients::{check_route, repair_routing};
-use super::repair::{blocked_members, engine_steps, guard};
-use super::{
-    Promote, check_roles_known, common_objections, failover, role_reset, unexpected_primary,
-};
-use crate::analyze::facts::Row;
-use crate::engine::{FailedPrimary, MemberServer};
+use super::clients::{ClientRouting, check_route, repair_routing};
+use super::repair::{blocked_members, engine_steps, guarded};
+use super::{Planning, Promote, checks, failed_primary, fence, member_server, role_reset};
+use crate::engine::MemberServer;
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
-use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, RunId, Step, Undo};
-use crate::planner::{Refusal, Situation};
+use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, Step, Undo};
+use crate::planner::Situation;
 
-/// The members besides `to` that accept writes, or may do so when they start.
-pub(super) fn rivals(situation: &Situation<'_>, to: &PodName) -> Vec<PodName> {
-    let may_return = |row: &&Row| {
-        row.objections
-            .iter()
-            .any(|one| one.rule == Rule::FormerPrimary)
-    };
-    let down = situation
-        .database
-        .rows
-        .iter()
-        .filter(may_return)
-        .map(|row| &row.pod);
-    situation
-        .topology
-        .primaries()
-        .map(|member| &member.pod)
-        .chain(down)
-        .filter(|pod| *pod != to)
-        .cloned()
-        .collect()
+/// See [`Method::KeepPrimary`](super::Method::KeepPrimary).
+pub struct KeepPrimary {
+    pub(super) primary: MemberServer,
+    /// The other members that accept writes, or may do so when they start.
+    rivals: Vec<PodName>,
+    clients: ClientRouting,
 }
 
-/// Redirect the clients, fence the other primaries, attach their replicas.
-pub(super) fn keep(
-    situation: &Situation<'_>,
-    primary: &MemberServer,
-    request: &Promote,
-    id: RunId,
-    now: Timestamp,
-) -> Result<Plan, Refusal> {
-    let to = &primary.name();
-    let refused = |objections| Refusal {
-        operation: format!("{}, keep {to} as the primary", situation.display()),
-        objections,
-    };
-    let names = rivals(situation, to);
-    let fenced: Vec<FailedPrimary> = names
-        .iter()
-        .map(|pod| failover::locate(situation, pod))
-        .try_collect()
-        .map_err(|one| refused(vec![one]))?;
-    let loss = names
-        .iter()
-        .map(|pod| describe_loss(situation, pod, to))
-        .join("; ");
+impl KeepPrimary {
+    /// `None` unless `to` is one of several primaries, between which no failover manager decides.
+    pub(super) fn if_needed(situation: &Situation<'_>, to: &PodName) -> Option<Self> {
+        if !situation.is_primary(to)
+            || !situation.topology.has_manual_roles()
+            || situation.is_sharded()
+        {
+            return None;
+        }
 
-    let clients = repair_routing(situation, primary, None);
-    let mut objections = [
-        objections(situation, to, &names, request),
-        clients.objections,
-    ]
-    .concat();
-    objections.extend(request.is_unattended.then(|| {
-        Rule::Diverged
-            .permanent(&loss)
-            .limit("only one primary can stay")
-    }));
-    let accepted = request.overrides.accept(objections).map_err(refused)?;
+        let mut rivals: Vec<PodName> = situation
+            .topology
+            .primaries()
+            .map(|member| member.pod.clone())
+            .collect();
+        for row in &situation.database.rows {
+            if row
+                .objections
+                .iter()
+                .any(|objection| objection.rule == Rule::FormerPrimary)
+            {
+                rivals.push(row.pod.clone());
+            }
+        }
+        rivals.retain(|pod| pod != to);
+        if rivals.is_empty() {
+            return None;
+        }
 
-    let blocked = [blocked_members(situation, to), names.clone()].concat();
-    let attach = engine_steps(situation, primary, (None, &blocked), false).unwrap_or_default();
-    let notes = attach.objections.iter().map(|one| {
-        text!(
-            "the replicas are not changed, and may need a `rebuild`: {}",
-            one.measured
-        )
-    });
-    // Unlike a failover, this promotes nobody: it need not wait until such a node is off.
-    let cut_off = fenced
-        .iter()
-        .filter_map(|one| failover::cut_off_note(situation, one));
-    let notes = cut_off.chain(notes).chain(attach.notes).collect();
-    let fence = fenced
-        .iter()
-        .flat_map(|one| failover::fence(situation, one, None, None))
-        .map(irreversible);
-    // An abandoned run may have fenced it.
-    let unfence = situation
-        .is_fenced(to)
-        .then(|| failover::set_fence(to, &situation.bound_volumes(to), false));
-    let guarded = |steps: Vec<Step>| Phase::of(steps.into_iter().map(|step| guard(step, to)));
-    let phases = [
-        guarded(
-            unfence
-                .into_iter()
-                .chain(clients.steps)
-                .chain(fence)
-                .collect(),
-        ),
-        Phase {
-            on_failure: OnFailure::Conclude,
-            ..guarded(if attach.objections.is_empty() {
-                attach.after
-            } else {
-                Vec::new()
-            })
-        },
-    ];
-    let statement = format!(
-        "{to} stays the primary, and clients no longer see the writes to {}",
-        list(&names)
-    );
-    Ok(Plan {
-        summary: format!("{loss}; the volumes are kept"),
-        notes,
-        confirmations: vec![Confirmation {
-            statement,
-            word: to.to_string(),
-        }],
-        absent: fenced
-            .iter()
-            .map(|one| failover::absent(situation, one))
-            .collect(),
-        ..situation.plan(
-            id,
-            now,
-            Goal::Promote {
+        let primary = member_server(situation, to).ok()?;
+        let clients = repair_routing(situation, &primary, None);
+        Some(Self {
+            primary,
+            rivals,
+            clients,
+        })
+    }
+
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        for rival in &self.rivals {
+            if let Err(cannot_be_fenced) = failed_primary::locate(situation, rival) {
+                return vec![cannot_be_fenced];
+            }
+        }
+
+        let to = &self.primary.name();
+        let mut found = checks::check_roles_known(situation, &self.left_out(situation));
+
+        // A template or a route that favours one member favours the first.
+        let set = situation.set_of(to.as_str());
+        if situation.statefulsets().count() > 1 || *to != set.pod_name(set.first_ordinal) {
+            found.extend(role_reset::check_fixed_roles(situation));
+            found.extend(role_reset::check_roles_last(situation, [to]));
+            found.extend(self.check_clients_of_rivals(situation));
+        }
+        found.extend(self.clients.objections.clone());
+
+        if request.is_unattended {
+            found.push(
+                Rule::Diverged
+                    .permanent(self.describe_loss(situation))
+                    .limit("only one primary can stay"),
+            );
+        }
+        found
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let situation = planning.situation;
+        let to = &self.primary.name();
+        let statement = format!(
+            "{to} stays the primary, and clients no longer see the writes to {}",
+            list(&self.rivals)
+        );
+        let mut plan = Plan {
+            summary: format!("{}; the volumes are kept", self.describe_loss(situation)),
+            confirmations: vec![Confirmation {
+                statement,
+                word: to.to_string(),
+            }],
+            ..planning.empty_plan(Goal::Promote {
                 from: None,
                 to: to.clone(),
                 failover: false,
-            },
-            accepted,
-        )
-    }
-    .with_phases(phases)
-    .with_step_timeout(request.step_timeout))
-}
+            })
+        };
 
-fn objections(
-    situation: &Situation<'_>,
-    to: &PodName,
-    others: &[PodName],
-    request: &Promote,
-) -> Vec<Objection> {
-    let mut found = common_objections(situation);
-    found.extend(check_roles_known(
-        situation,
-        &[&blocked_members(situation, to), others].concat(),
-    ));
-    found.extend(
-        request
-            .expected
-            .iter()
-            .filter(|pod| !situation.is_primary(pod))
-            .map(|pod| unexpected_primary(to, pod)),
-    );
-    // A template or a route that favours one member favours the first.
-    let set = situation.set_of(to.as_str());
-    if situation.statefulsets().count() > 1 || *to != set.pod_name(set.first_ordinal) {
-        found.extend(role_reset::check_fixed_roles(situation));
-        found.extend(role_reset::check_roles_last(situation, [to]));
-        // The clients of one that is down have lost it already.
-        let running = others.iter().filter(|pod| situation.is_primary(pod));
-        let routes = running.filter_map(|pod| {
-            situation
-                .routes
-                .to(pod)
-                .value()
-                .copied()
-                .zip(situation.pod(pod))
-        });
+        // An abandoned run may have fenced the primary that stays.
+        let mut steps = Vec::new();
+        if situation.is_fenced(to) {
+            steps.push(fence::set_fence(to, &situation.bound_volumes(to), false));
+        }
+
+        // Redirect the clients, and then fence the other primaries.
+        steps.extend(self.clients.steps.clone());
+        for pod in &self.rivals {
+            let rival =
+                failed_primary::locate(situation, pod).map_err(|objection| vec![objection])?;
+            steps.extend(
+                fence::fence(situation, &rival)
+                    .into_iter()
+                    .map(irreversible),
+            );
+            plan.absent.push(fence::left_down(situation, &rival));
+            // Unlike a failover, this plan promotes nobody: it need not wait until the node is off.
+            if let Some(node) = failed_primary::silent_node(situation, &rival) {
+                plan.notes.push(text!(
+                    "power off node/{node}: if it is only cut off, {pod} accepts writes from \
+                     connected clients"
+                ));
+            }
+        }
+        let mut phases = vec![Phase::of(guarded(steps, to))];
+
+        // Attach the replicas of the other primaries, if they can follow.
+        let attach = engine_steps(
+            situation,
+            &self.primary,
+            None,
+            &self.left_out(situation),
+            false,
+        )
+        .unwrap_or_default();
+        for objection in &attach.objections {
+            plan.notes.push(text!(
+                "the replicas are not changed, and may need a `rebuild`: {}",
+                objection.measured
+            ));
+        }
+        plan.notes.extend(attach.notes);
+        if attach.objections.is_empty() {
+            phases.push(Phase {
+                on_failure: OnFailure::Conclude,
+                ..Phase::of(guarded(attach.after, to))
+            });
+        }
+
+        // Only now: a commit may wait for a synchronous replica.
+        phases.push(Phase::of(guarded(
+            self.clients.write_test(planning, &self.primary),
+            to,
+        )));
+        Ok(plan.with_phases(phases))
+    }
+
+    /// The members that need not respond, and are not attached.
+    fn left_out(&self, situation: &Situation<'_>) -> Vec<PodName> {
+        [
+            blocked_members(situation, &self.primary.name()),
+            self.rivals.clone(),
+        ]
+        .concat()
+    }
+
+    fn check_clients_of_rivals(&self, situation: &Situation<'_>) -> Vec<Objection> {
         let has_route = situation
             .routes
-            .to(to)
+            .to(&self.primary.name())
             .value()
             .is_some_and(|route| route.can_follow());
-        let stranded = routes.filter(|(route, _)| !has_route || !route.fixed.is_empty());
-        found.extend(stranded.flat_map(|(route, pod)| check_route(situation, route, pod)));
+        let mut found = Vec::new();
+        for rival in &self.rivals {
+            // A rival that is down has no clients to lose.
+            if situation.is_primary(rival)
+                && let Some(pod) = situation.pod(rival)
+                && let Some(route) = situation.routes.to(rival).value()
+                && (!has_route || !route.fixed.is_empty())
+            {
+                found.extend(check_route(situation, route, pod));
+            }
+        }
+        found
     }
-    found
-}
 
-fn describe_loss(situation: &Situation<'_>, pod: &PodName, to: &PodName) -> String {
-    let unshared = situation
-        .topology
-        .member(pod)
-        .and_then(|member| member.unshared.as_ref());
-    unshared.map_or_else(
-        || format!("{pod} may have writes that {to} lacks"),
-        |data| format!("{pod} has {data}"),
-    )
+    fn describe_loss(&self, situation: &Situation<'_>) -> String {
+        let describe = |pod: &PodName| {
+            let member = situation.topology.member(pod);
+            match member.and_then(|member| member.unshared.as_ref()) {
+                Some(data) => format!("{pod} has {data}"),
+                None => format!("{pod} may have writes that {} lacks", self.primary.name()),
+            }
+        };
+        self.rivals.iter().map(describe).join("; ")
+    }
 }
 
 fn irreversible(step: Step) -> Step {

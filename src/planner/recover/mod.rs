@@ -14,96 +14,56 @@
 mod positions;
 mod steps;
 
-use jiff::Timestamp;
-
 pub use self::positions::{Position, Source, positions};
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
-use super::promote::{check_queried, common_objections};
-use super::{Promote, Refusal, Situation};
+use super::promote::Planning;
+use super::promote::checks::check_queried;
+use super::{Promote, Situation};
 use crate::engine::{AcceptedLoss, EMPTY, Recovery};
 use crate::model::{NodeName, Objection, PodName, Rule, is_at};
 use crate::phrase::{list, text};
-use crate::plan::{Confirmation, Goal, ObjectRef, Plan, RunId};
+use crate::plan::{Confirmation, Goal, ObjectRef, Plan};
 
-/// Whether a failover of this database is a recovery.
-pub fn needs_recovery(situation: &Situation<'_>) -> bool {
-    situation.topology.has_lost_majority
-}
-
-/// Plans the next run: that which reads positions, or else the recovery from `to` or from the
+/// Plans the next run: the one that reads positions, or else the recovery from `to` or from the
 /// newest member.
 ///
 /// # Errors
-/// If any check refuses it. The objections against the recovery that can be known already refuse
-/// the first run too.
-pub fn recover(
-    situation: &Situation<'_>,
-    to: Option<&PodName>,
-    request: &Promote,
-    id: RunId,
-    now: Timestamp,
-) -> Result<Plan, Refusal> {
-    let refuse = |objections| Refusal {
-        operation: format!("{}, recovery", situation.display()),
-        objections,
-    };
-    let recovery = match situation.recovery() {
-        Some(recovery) if needs_recovery(situation) => recovery,
-        Some(_) | None => {
-            let status = text!("see {}", situation.command("status", ""));
-            return Err(refuse(vec![
-                Rule::Changed
-                    .permanent("the cluster has a majority again")
-                    .hint(status),
-            ]));
-        }
-    };
+/// If no member can found the cluster, or more data would be discarded than was accepted.
+pub(super) fn plan(planning: &Planning<'_>, to: Option<&PodName>) -> Result<Plan, Vec<Objection>> {
+    let Planning {
+        situation, request, ..
+    } = planning;
+    let refuse = |objection| vec![objection];
+    let recovery = needed_recovery(situation).map_err(refuse)?;
     let positions = positions(situation);
-    let mut accepted = request
-        .overrides
-        .accept(objections(situation, &positions, request))
-        .map_err(refuse)?;
 
     let plan = if positions
         .iter()
         .any(|position| position.source == Source::Unread)
     {
-        let phases = steps::read(situation, recovery, &positions)
-            .map_err(|objection| refuse(vec![objection]))?;
+        let phases = steps::read(situation, recovery, &positions).map_err(refuse)?;
         let summary = "loses nothing; a second plan then starts the cluster from the newest member"
             .to_owned();
         Plan {
             summary,
-            ..situation.plan(id, now, Goal::ReadPositions, accepted)
+            ..planning.empty_plan(Goal::ReadPositions)
         }
         .with_phases(phases)
     } else {
-        let newest =
-            choose(recovery, &positions, to).map_err(|objection| refuse(vec![objection]))?;
+        let newest = choose(recovery, &positions, to).map_err(refuse)?;
         let discarded: Vec<_> = positions
             .iter()
             .filter(|position| !newest.includes(recovery, position))
             .collect();
-        accepted.extend(
-            request
-                .overrides
-                .accept(check_loss(&discarded, request))
-                .map_err(refuse)?,
-        );
         let plan = Plan {
+            accepted: request.overrides.accept(check_loss(&discarded, request))?,
             summary: summary(newest, &discarded),
             confirmations: confirmations(situation, &positions, &discarded),
-            ..situation.plan(
-                id,
-                now,
-                Goal::Recover {
-                    from: newest.member.clone(),
-                },
-                accepted,
-            )
+            ..planning.empty_plan(Goal::Recover {
+                from: newest.member.clone(),
+            })
         };
-        steps::recover(situation, recovery, &positions, newest, plan)
-            .map_err(|objection| refuse(vec![objection]))?
+        steps::recover(situation, recovery, &positions, newest, plan).map_err(refuse)?
     };
 
     // Members without a pod get commands too, and are identified by their PVCs.
@@ -112,18 +72,27 @@ pub fn recover(
         .flat_map(|position| situation.bound_volumes(&position.member))
         .map(|volume| volume.claim)
         .collect();
-    Ok(Plan { claims, ..plan }.with_step_timeout(request.step_timeout))
+    Ok(Plan { claims, ..plan })
+}
+
+/// The engine's part of the recovery, unless members have returned since the method was chosen.
+fn needed_recovery(situation: &Situation<'_>) -> Result<&'static dyn Recovery, Objection> {
+    match situation.recovery() {
+        Some(recovery) if situation.topology.has_lost_majority => Ok(recovery),
+        Some(_) | None => Err(Rule::Changed
+            .permanent("the cluster has a majority again")
+            .hint(text!("see {}", situation.command("status", "")))),
+    }
 }
 
 /// The reasons against both runs.
-pub fn objections(
-    situation: &Situation<'_>,
-    positions: &[Position],
-    request: &Promote,
-) -> Vec<Objection> {
-    let mut found = common_objections(situation);
-    // A rollout cannot end before the cluster runs.
-    found.retain(|objection| objection.rule != Rule::Rollout);
+pub(super) fn objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
+    if let Err(objection) = needed_recovery(situation) {
+        return vec![objection];
+    }
+    let positions = &positions(situation);
+
+    let mut found = Vec::new();
     found.extend(check_queried(situation).or_else(|| positions::check_read(situation)));
     found.extend(check_outside_members(situation));
     for Position { member, .. } in positions

@@ -2,7 +2,7 @@
 
 use super::{Position, Source};
 use crate::engine::{
-    DataPlace, EMPTY, MemberServer, Rebuild, Recovering, Recovery, Rejoin, Start, Survivor,
+    DataPlace, EMPTY, HelperTask, MemberServer, Rebuild, Recovering, Recovery, Start, Survivor,
 };
 use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
 use crate::phrase::{Text, text};
@@ -11,8 +11,8 @@ use crate::plan::{
     Plan, PodIs, Reversal, Step, Timeout, Undo,
 };
 use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
-use crate::planner::promote::exchange::{Exchange, delete_pod, fence_step};
-use crate::planner::promote::failover::set_fence;
+use crate::planner::promote::fence::{delete_pod, fence_step, set_fence};
+use crate::planner::promote::volumes::VolumeExchange;
 use crate::planner::{Situation, helper};
 
 /// Timeout for a server to start and to form its cluster, after a crash too.
@@ -92,7 +92,12 @@ pub(super) fn recover(
             "with OrderedReady, {} gets no pod before the lower ordinals are ready",
             first.owner
         );
-        exchange = Some(Exchange::new(situation, (&lowest, &first.owner), reason)?);
+        exchange = Some(VolumeExchange::new(
+            situation,
+            &lowest,
+            &first.owner,
+            reason,
+        )?);
         (first, start, others) = bootstrap_as(&lowest)?;
     }
 
@@ -385,7 +390,7 @@ fn start_steps(
     situation: &Situation<'_>,
     member: &Survivor,
     start: &Start,
-    exchange: Option<&Exchange<'_>>,
+    exchange: Option<&VolumeExchange<'_>>,
     can_start: bool,
 ) -> Vec<Step> {
     let name = member.server.name();
@@ -435,7 +440,7 @@ fn start_steps(
     steps
 }
 
-fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &Rejoin) -> [Step; 2] {
+fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &HelperTask) -> [Step; 2] {
     let [mut run, delete] = helper::steps(
         member,
         &situation.container_of(member),

@@ -13,7 +13,10 @@ use super::steps::{self, COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{Failover, PromotionCheck, Switchover, eligibility, semi_sync_settings};
 use crate::engine::condition::Condition;
 use crate::engine::replication::{Responding, not_most_advanced};
-use crate::engine::{Handover, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{
+    ExchangeDetails, FailoverByExchangeDetails, MemberServer, ProbeAnswers, Promotion,
+    PromotionRequest, Takeover,
+};
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
@@ -55,7 +58,7 @@ pub(in crate::engines::mysql) fn why_primary_stays(
     })
 }
 
-pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let request = switchover.request;
     let from = switchover.from;
     let to = &switchover.request.candidate;
@@ -90,7 +93,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
             .chain(parked.iter().copied().map(park))
             .collect(),
         promote: vec![hand_over(to, candidate, Vec::new())],
-        handover: Handover {
+        details: ExchangeDetails {
             may_stop: vec![
                 PromotionCheck::FencedForAll
                     .of(primary, format!("{primary} is read-only for all users")),
@@ -100,7 +103,8 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
                 ),
             ],
             demote: demote(switchover),
-            ..handover(request)
+            takeover: takeover(request),
+            ..ExchangeDetails::default()
         },
         after: switchover
             .siblings
@@ -149,7 +153,7 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
+pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeDetails> {
     let request = failover.request;
     let to = &failover.request.candidate;
     let candidate = failover.candidate;
@@ -225,13 +229,14 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion {
                 })
                 .collect(),
             promote: vec![hand_over(to, candidate, ready)],
-            handover: handover(request),
             after: following
                 .iter()
                 .map(|sibling| follow(request, sibling.0))
                 .collect(),
-            loss: plain.loss,
-            limit_loss: plain.limit_loss,
+            details: FailoverByExchangeDetails {
+                unreplicated: plain.details.unreplicated,
+                takeover: takeover(request),
+            },
             ..Promotion::default()
         }
     })
@@ -378,7 +383,7 @@ fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
     }
 }
 
-fn handover(request: &PromotionRequest<'_>) -> Handover {
+fn takeover(request: &PromotionRequest<'_>) -> Takeover {
     let primary = request.new_primary();
     let candidate = &request.candidate.pod.name;
     let effect = primary.poll(
@@ -388,15 +393,15 @@ fn handover(request: &PromotionRequest<'_>) -> Handover {
     let undo = Undo::NotNeeded {
         why: "it is the primary".to_owned(),
     };
-    Handover {
+    Takeover {
         is_unpromoted: Some(
             PromotionCheck::HasSource.of(candidate, format!("{candidate} is a replica")),
         ),
-        take_over: vec![Step {
+        enable_writes: vec![Step {
             ensures: vec![steps::is_primary(primary)],
             ..Step::idempotent(effect, undo, REPLICATION_TIMEOUT)
         }],
-        ..Handover::default()
+        ..Takeover::default()
     }
 }
 

@@ -15,8 +15,8 @@ use super::{Failover, eligibility, semi_sync_settings, steps};
 use crate::engine::replication::not_most_advanced;
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    Redirect, Rejoin,
+    DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers,
+    Promotion, Redirect, Unreplicated,
 };
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
@@ -34,18 +34,19 @@ const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 /// Builds the probe for unreplicated transactions. It runs in the failed primary's container.
 pub(in crate::engines::mysql) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
+    old_primary: &OldPrimary,
+    candidate: &MemberServer,
 ) -> Option<Probe> {
     let OldPrimary::Failed(FailedPrimary {
         server: Some(member),
         ..
-    }) = &request.old_primary
+    }) = old_primary
     else {
         return None;
     };
 
     let probed_pods = answers.parse(Server::read);
-    let candidate = probed_pods.answer_of(&request.candidate.pod.name).ok()?;
+    let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
     let (file, _) = candidate.logs.last()?;
     let (name, _) = file.rsplit_once('.')?;
     let candidate_gtids = candidate.received_and_executed_gtids()?.to_string();
@@ -63,7 +64,7 @@ pub(in crate::engines::mysql) fn measure_data_loss(
 
 impl Failover<'_> {
     /// Refuses for Group Replication, which elects its primary itself.
-    pub(super) fn refuse_group_replication(&self) -> Option<Promotion> {
+    pub(super) fn refuse_group_replication(&self) -> Option<Promotion<FailoverDetails>> {
         if !self.candidate.is_group_member() {
             return None;
         }
@@ -243,7 +244,7 @@ impl Failover<'_> {
         others.collect()
     }
 
-    pub(super) fn promotion(&self) -> Promotion {
+    pub(super) fn promotion(&self) -> Promotion<FailoverDetails> {
         let to = &self.request.candidate;
         let from = self.failed_primary.pod.as_str();
         let loss = self.data_loss();
@@ -327,16 +328,20 @@ impl Failover<'_> {
                 .iter()
                 .map(|(member, _)| steps::replicate_from(member, to, self.candidate))
                 .collect(),
-            loss: Some(loss),
-            limit_loss: self.limit_loss(),
-            redirect: Redirect::AfterPromotion,
-            rejoin: Some(rejoin(from, to, self.candidate, after_rejoin)),
+            details: FailoverDetails {
+                unreplicated: Unreplicated {
+                    limit_loss: self.limit_loss(),
+                    ..Unreplicated::of(loss)
+                },
+                redirect: Redirect::AfterPromotion,
+                rejoin: Some(rejoin(from, to, self.candidate, after_rejoin).into()),
+            },
             ..Promotion::default()
         }
     }
 
     /// The size of transactions is not measured, so a limit in bytes allows no lost transaction.
-    fn limit_loss(&self) -> Option<Rejoin> {
+    fn limit_loss(&self) -> Option<HelperTask> {
         let (name, _) = self.candidate.logs.last()?.0.rsplit_once('.')?;
         let operation = if self.candidate.is_mariadb() {
             operations::LIMIT_DATA_LOSS_MARIADB
@@ -347,7 +352,7 @@ impl Failover<'_> {
             name,
             &self.candidate.received_and_executed_gtids()?.to_string(),
         ]);
-        Some(Rejoin::measuring(
+        Some(HelperTask::measuring(
             self.failed_primary.pod.as_str(),
             operation,
             steps::helper_input(&self.request.candidate),
@@ -437,8 +442,13 @@ impl Failover<'_> {
 
 /// Plans the read-only restart of the failed primary `from` while `to` is the primary. The steps
 /// `after` make it replicate.
-pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
-    Rejoin {
+pub(super) fn rejoin(
+    from: &str,
+    to: &MemberServer,
+    server: &Server,
+    after: Vec<Step>,
+) -> HelperTask {
+    HelperTask {
         description: format!("configure {from} to start read-only, in a helper pod"),
         operation: steps::start_read_only(server),
         input: Some(steps::helper_input(to)),

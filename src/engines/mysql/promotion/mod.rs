@@ -31,8 +31,12 @@ pub(super) mod steps;
 mod tests;
 use super::semi_sync;
 use super::server::Server;
+use crate::engine::probed::ProbedPods;
 use crate::engine::replication::{self, Replication};
-use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
+use crate::engine::{
+    FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
+    SwitchoverPath,
+};
 use crate::plan::Step;
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
@@ -53,33 +57,46 @@ type Failover<'a> = replication::Failover<'a, Server>;
 impl Replication for Server {
     type Details = ();
 
-    fn switchover(switchover: &Switchover<'_>) -> Promotion {
-        if switchover.primary.is_group_member() {
-            return steps::group_switchover(switchover);
-        }
-        if switchover.request.exchange.is_some() {
-            return exchange::switchover(switchover);
-        }
-        let plan = if switchover.can_use_fast_path() {
-            Switchover::fast_path
-        } else {
-            Switchover::safe_path
-        };
-        Promotion::unless_refused(eligibility::objections(switchover), || plan(switchover))
-    }
-
-    fn failover(failover: &Failover<'_>) -> Promotion {
-        let plan = || match failover.request.exchange {
-            Some(_) => exchange::failover(failover),
-            None => Promotion::unless_refused(failover.objections(), || failover.promotion()),
-        };
-        failover.refuse_group_replication().unwrap_or_else(plan)
+    fn read_pods<'a>(answers: &ProbeAnswers<'a>) -> ProbedPods<'a, Self, Self::Details> {
+        answers.parse(Self::read)
     }
 }
 
-/// Returns the objections and steps for promoting a replica.
-pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    replication::plan(answers, request, &answers.parse(Server::read))
+/// The methods by which a replica replaces the primary.
+pub(super) const METHODS: PromotionMethods = PromotionMethods {
+    switchover: Some(|answers, request, from| {
+        replication::with_primary(answers, request, from, switchover)
+    }),
+    exchange: Some(|answers, request, from| {
+        replication::with_primary(answers, request, from, exchange::switchover)
+    }),
+    failover: Some(|answers, request, failed| {
+        replication::without_primary(answers, request, failed, failover)
+    }),
+    failover_by_exchange: Some(|answers, request, failed| {
+        replication::without_primary(answers, request, failed, exchange::failover)
+    }),
+    ..PromotionMethods::NONE
+};
+
+fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
+    if switchover.primary.is_group_member() {
+        return steps::group_switchover(switchover);
+    }
+    Promotion::unless_refused(eligibility::objections(switchover), || {
+        if switchover.can_use_fast_path() {
+            switchover.fast_path()
+        } else {
+            switchover.safe_path()
+        }
+    })
+}
+
+fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
+    if let Some(refusal) = failover.refuse_group_replication() {
+        return refusal;
+    }
+    Promotion::unless_refused(failover.objections(), || failover.promotion())
 }
 
 impl Switchover<'_> {
@@ -94,7 +111,7 @@ impl Switchover<'_> {
                 .all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 
-    fn fast_path(&self) -> Promotion {
+    fn fast_path(&self) -> Promotion<SwitchoverDetails> {
         let promote = Step {
             requires: Vec::new(),
             ..steps::promote(self)
@@ -107,12 +124,17 @@ impl Switchover<'_> {
                 steps::demote(self),
                 promote,
             ],
-            redirect: Redirect::BeforePromotion,
+            details: SwitchoverDetails {
+                path: Some(SwitchoverPath::Fast),
+                redirect: Redirect::BeforePromotion,
+                in_one_batch: true,
+                ..SwitchoverDetails::default()
+            },
             ..self.safe_path()
         }
     }
 
-    fn safe_path(&self) -> Promotion {
+    fn safe_path(&self) -> Promotion<SwitchoverDetails> {
         Promotion {
             summary:
                 "no data loss; writes pause for a few seconds while the candidate applies the last \
@@ -127,8 +149,12 @@ impl Switchover<'_> {
                 .collect(),
             promote: vec![steps::promote(self)],
             after: steps::after(self),
-            in_one_batch: true,
-            redirect: Redirect::AfterPromotion,
+            details: SwitchoverDetails {
+                path: Some(SwitchoverPath::Safe),
+                redirect: Redirect::AfterPromotion,
+                in_one_batch: true,
+                ..SwitchoverDetails::default()
+            },
             ..Promotion::default()
         }
     }

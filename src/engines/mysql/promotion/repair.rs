@@ -4,7 +4,9 @@ use super::check::has_all_transactions;
 use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
 use super::{PromotionCheck, failover, steps};
 use crate::engine::condition::Condition;
-use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
+use crate::engine::{
+    FailedPrimary, HelperTask, MemberServer, ProbeAnswers, Promotion, RepairDetails, RepairRequest,
+};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{kubectl, text};
@@ -15,7 +17,7 @@ use crate::plan::Step;
 pub(in crate::engines::mysql) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
-) -> Option<Promotion> {
+) -> Option<Promotion<RepairDetails>> {
     let to = &request.primary;
     let name = request.primary.pod.name.as_str();
     let probed_pods = answers.parse(Server::read);
@@ -25,7 +27,7 @@ pub(in crate::engines::mysql) fn repair(
         return None;
     }
 
-    let mut repair = Promotion::default();
+    let mut repair = Promotion::<RepairDetails>::default();
     if !primary.is_writable || !primary.channels.is_empty() {
         for (member, server) in all() {
             let sources = server
@@ -121,7 +123,7 @@ pub(in crate::engines::mysql) fn repair(
 
     if let Some(fenced) = request.fenced {
         let replica = with_credentials.map(|(other, _)| *other);
-        repair.rejoin = Some(rejoin(fenced, to, primary, replica));
+        repair.details.rejoin = Some(rejoin(fenced, to, primary, replica).into());
         repair.interim_notes.push(text!(
             "{} cannot discard transactions: if it has unreplicated ones, it stays read-only until \
              its `rebuild`",
@@ -129,7 +131,7 @@ pub(in crate::engines::mysql) fn repair(
         ));
     }
 
-    if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
+    if !repair.promote.is_empty() || !repair.after.is_empty() || repair.details.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }
     Some(repair)
@@ -142,7 +144,7 @@ fn rejoin(
     to: &MemberServer,
     primary: &Server,
     replica: Option<&MemberServer>,
-) -> Rejoin {
+) -> HelperTask {
     let replicate = |credentials| steps::rejoin(fenced, credentials, to, primary);
     let after = match replica {
         Some(replica) => vec![replicate(steps::credentials(replica))],

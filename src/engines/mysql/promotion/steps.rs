@@ -4,7 +4,7 @@ use super::semi_sync_settings::{self, Flags};
 use super::{PromotionCheck, Switchover};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::step;
-use crate::engine::{FailedPrimary, MemberServer, Promotion};
+use crate::engine::{FailedPrimary, MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::mysql::probed_pod::{ProbedPod, ProbedPods};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};
@@ -532,7 +532,7 @@ pub(in crate::engines::mysql) fn helper_input(member: &MemberServer) -> Process 
 }
 
 /// Plans a switchover that Group Replication performs itself.
-pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let probed = switchover.probed_pods.named(name(to));

@@ -1,9 +1,11 @@
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
 use super::super::{MYSQL, server};
+use crate::engine::PlanPromotion;
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
     RepairRequest, SwitchoverPath,
 };
+use crate::engines::tests::helper_task;
 use crate::engines::tests::{allow_running, probe_stdout, recorded};
 use crate::model::{
     Answer, Known, Objection, ObjectionKind, Pod, ProbeOutput, Rule, Verdict, Workload,
@@ -24,19 +26,24 @@ fn member_server(name: &str) -> MemberServer {
 }
 
 /// Returns the promotion of db-1, given these probe outputs.
-fn promotion_of(outputs: &[ProbeOutput]) -> Promotion {
-    plan_promotion(outputs, OldPrimary::Healthy(member_server("db-0")))
+fn promotion_of(outputs: &[ProbeOutput]) -> Promotion<SwitchoverDetails> {
+    plan_promotion(outputs, METHODS.switchover, &member_server("db-0"))
 }
 
-fn plan_promotion(outputs: &[ProbeOutput], old_primary: OldPrimary) -> Promotion {
-    promotion_with_siblings(&["db-2"], outputs, old_primary)
+fn plan_promotion<Primary, Details>(
+    outputs: &[ProbeOutput],
+    method: Option<PlanPromotion<Primary, Details>>,
+    old_primary: &Primary,
+) -> Promotion<Details> {
+    promotion_with_siblings(&["db-2"], outputs, method, old_primary)
 }
 
-fn promotion_with_siblings(
+fn promotion_with_siblings<Primary, Details>(
     siblings: &[&str],
     outputs: &[ProbeOutput],
-    old_primary: OldPrimary,
-) -> Promotion {
+    method: Option<PlanPromotion<Primary, Details>>,
+    old_primary: &Primary,
+) -> Promotion<Details> {
     let pods = pods();
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
@@ -47,32 +54,31 @@ fn promotion_with_siblings(
         proxy: None,
         workload: &workload,
         candidate: member_server("db-1"),
-        old_primary,
         siblings: siblings.iter().map(|name| member_server(name)).collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
         accepted_loss: None,
-        verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
     };
-    MYSQL.promotion(
+    method.expect("a method")(
         &ProbeAnswers {
             pods: &pods,
             outputs: &outputs,
             topology: &topology,
         },
         &request,
+        old_primary,
     )
 }
 
-fn promotion(folder: &str, scene: &str) -> Promotion {
+fn promotion(folder: &str, scene: &str) -> Promotion<SwitchoverDetails> {
     promotion_of(&NAMES.map(|name| answer(folder, scene, name)))
 }
 
-fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
+fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&'static str, &str)> {
     promotion
         .objections
         .iter()
@@ -297,7 +303,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
         semi_sync.notes
     );
 
-    let refused = |promotion: &Promotion| {
+    let refused = |promotion: &Promotion<_>| {
         let objections = promotion
             .objections
             .iter()
@@ -416,17 +422,18 @@ fn failover(
     mut outputs: Vec<ProbeOutput>,
     loss_output: Option<&str>,
     node_ready: bool,
-) -> Promotion {
+) -> Promotion<FailoverDetails> {
     outputs
         .extend(loss_output.map(|loss_output| probe_stdout("db-0", "mysql-remains", loss_output)));
     allow_running(plan_promotion(
         &outputs,
-        failed_primary(loss_output.is_some(), node_ready),
+        METHODS.failover,
+        &failed_primary(loss_output.is_some(), node_ready),
     ))
 }
 
-fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
-    OldPrimary::Failed(FailedPrimary {
+fn failed_primary(runs: bool, node_ready: bool) -> FailedPrimary {
+    FailedPrimary {
         pod: "db-0".into(),
         server: runs.then(|| member_server("db-0")),
         container: "main".into(),
@@ -434,7 +441,7 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
         node: Some("node-1".into()),
         node_ready,
         former_node: None,
-    })
+    }
 }
 
 const UNCHANGED: (&str, &str, &str) = ("", "", "");
@@ -469,10 +476,15 @@ fn a_failed_primary_is_configured_to_start_read_only() {
         "make db-2 replicate from db-1"
     );
     assert_eq!(
-        promotion.loss.expect("a failover").bytes,
+        promotion
+            .details
+            .unreplicated
+            .loss
+            .expect("a failover")
+            .bytes,
         Known::unknown("no container is running in db-0")
     );
-    let rejoin = promotion.rejoin.expect("a helper");
+    let rejoin = helper_task(promotion.details.rejoin);
     assert_eq!(
         rejoin
             .rejoined_when
@@ -501,7 +513,7 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
             Some(loss_output),
             true,
         );
-        let rejoin = promotion.rejoin.expect("a helper");
+        let rejoin = helper_task(promotion.details.rejoin);
         (
             Text::join(&promotion.notes, "").without_flags(),
             rejoin.after.len(),
@@ -529,7 +541,8 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let alone = allow_running(promotion_with_siblings(
         &[],
         &[answer(MY, "healthy", "db-1")],
-        failed_primary(false, true),
+        METHODS.failover,
+        &failed_primary(false, true),
     ));
     assert_eq!(objections(&alone), []);
     assert_eq!(
@@ -548,7 +561,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
         "{:?}",
         alone.interim_notes
     );
-    let rejoin = alone.rejoin.expect("a helper");
+    let rejoin = helper_task(alone.details.rejoin);
     assert_eq!(
         descriptions(&rejoin.after),
         [
@@ -566,14 +579,15 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let left = promotion_with_siblings(
         &[],
         &[answer(MY, "healthy", "db-1"), old_primary],
-        failed_primary(true, true),
+        METHODS.failover,
+        &failed_primary(true, true),
     );
     assert_eq!(
         descriptions(&left.before),
         descriptions(&alone.before),
         "its rebuild needs them"
     );
-    assert!(left.rejoin.expect("a helper").after.is_empty());
+    assert!(helper_task(left.details.rejoin).after.is_empty());
 }
 
 /// Judges a check about `pod` replicating from `primary`.
@@ -678,7 +692,7 @@ fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
             Some(loss_output),
             true,
         );
-        let loss = promotion.loss.expect("a failover");
+        let loss = promotion.details.unreplicated.loss.expect("a failover");
         (
             promotion.summary,
             loss.transactions.value().copied(),
@@ -722,7 +736,7 @@ fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
             Some(loss_output),
             true,
         );
-        let loss = promotion.loss.expect("a failover");
+        let loss = promotion.details.unreplicated.loss.expect("a failover");
         (
             promotion.summary,
             loss.transactions.value().copied(),
@@ -919,7 +933,7 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         };
         let repair = super::repair(&answers, &request).expect("a repair");
         assert_eq!(objections(&repair), []);
-        let after = repair.rejoin.expect("a helper").after;
+        let after = helper_task(repair.details.rejoin).after;
         let Effect::PipeToNewPod { from, member, .. } = &after[0].effect else {
             panic!("{after:?}")
         };
@@ -942,7 +956,8 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     let planned = promotion_with_siblings(
         &[],
         &[probe_stdout("db-1", server::ID, &lagging)],
-        failed_primary(false, true),
+        METHODS.failover,
+        &failed_primary(false, true),
     );
     let Check::Engine(check) = &planned.promote[0].requires[0] else {
         panic!("{:?}", planned.promote)

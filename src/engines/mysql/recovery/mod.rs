@@ -8,7 +8,7 @@ use super::operations::{
 };
 use super::server::Server;
 use crate::engine::answer::one_line;
-use crate::engine::{DataPlace, ProbeAnswers, Recovery, Rejoin, Start, Survivor};
+use crate::engine::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Workload};
 
 /// The servers decide which kind of cluster it is. Only if none responds, the template does.
@@ -44,13 +44,13 @@ pub(super) fn recovery(
 struct Galera;
 
 impl Galera {
-    fn prepare(member: &Survivor, role: &str, place: &DataPlace<'_>) -> Option<Rejoin> {
+    fn prepare(member: &Survivor, role: &str, place: &DataPlace<'_>) -> Option<HelperTask> {
         let description = format!(
             "let the volume of {} {role} the cluster at its next start",
             member.owner
         );
         (!member.is_running).then(|| {
-            Rejoin::alone(
+            HelperTask::alone(
                 description,
                 PREPARE_GALERA.with(&[&[role], &place.mounts[..]].concat()),
             )
@@ -69,8 +69,8 @@ impl Recovery for Galera {
         ))
     }
 
-    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection> {
-        Ok(Rejoin::reading(member, READ_GALERA.with(&place.mounts)))
+    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection> {
+        Ok(HelperTask::reading(member, READ_GALERA.with(&place.mounts)))
     }
 
     fn includes(&self, one: &str, other: &str) -> bool {
@@ -122,7 +122,7 @@ impl Group {
         let rename = RENAME_RELAY_LOGS.with(&[&names[..], &place.mounts[..]].concat());
         let prepare = member
             .is_exchanged()
-            .then(|| Rejoin::alone(description, rename));
+            .then(|| HelperTask::alone(description, rename));
         Start {
             prepare,
             commands: vec![command],
@@ -149,8 +149,8 @@ impl Recovery for Group {
         ))
     }
 
-    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<Rejoin, Objection> {
-        Ok(Rejoin::reading(member, READ_GROUP.with(&place.mounts)))
+    fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection> {
+        Ok(HelperTask::reading(member, READ_GROUP.with(&place.mounts)))
     }
 
     /// The two sets of a report overlap.

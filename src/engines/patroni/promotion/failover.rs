@@ -15,7 +15,7 @@
 
 use super::{Failover, eligibility, no_dcs, steps};
 use crate::engine::answer::one_line;
-use crate::engine::{DataLoss, MemberServer, Promotion, Redirect};
+use crate::engine::{DataLoss, FailoverDetails, MemberServer, Promotion, Redirect, Unreplicated};
 use crate::engines::patroni::rest::ClusterView;
 use crate::engines::postgres::{self, describe_data_loss};
 use crate::model::{Objection, Rule};
@@ -24,7 +24,7 @@ use crate::phrase::{bytes, text};
 impl Failover<'_> {
     /// Plans the failover to a standby. Patroni does not report the exact positions of the WAL, so
     /// they come from PostgreSQL.
-    pub(super) fn plan(&self) -> Result<Promotion, Objection> {
+    pub(super) fn plan(&self) -> Result<Promotion<FailoverDetails>, Objection> {
         let cluster = self.candidate.cluster.as_ref().ok_or_else(|| {
             no_dcs(format!(
                 "Patroni on {} cannot reach its DCS",
@@ -110,7 +110,7 @@ impl Failover<'_> {
         })
     }
 
-    fn promotion(&self, loss: DataLoss) -> Promotion {
+    fn promotion(&self, loss: DataLoss) -> Promotion<FailoverDetails> {
         let (from, to) = (
             self.failed_primary.pod.as_str(),
             &self.request.candidate.pod.name,
@@ -135,8 +135,11 @@ impl Failover<'_> {
             before: vec![steps::test_api_access(&self.request.candidate)],
             promote: vec![steps::request_failover(self)],
             after: vec![steps::wait_for_remaining_replicas(self)],
-            redirect: Redirect::ByFailoverManager,
-            loss: Some(loss),
+            details: FailoverDetails {
+                unreplicated: Unreplicated::of(loss),
+                redirect: Redirect::ByFailoverManager,
+                rejoin: None,
+            },
             ..Promotion::default()
         }
     }

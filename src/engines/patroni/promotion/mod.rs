@@ -22,8 +22,11 @@ mod steps;
 mod tests;
 
 use super::rest::ApiState;
+use crate::engine::probed::ProbedPods;
 use crate::engine::replication::{self, Replication};
-use crate::engine::{ProbeAnswers, Promotion, PromotionRequest, Redirect};
+use crate::engine::{
+    FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
+};
 use crate::engines::postgres;
 use crate::model::{Objection, Rule};
 pub(super) use steps::PromotionCheck;
@@ -34,23 +37,8 @@ type Failover<'a> = replication::Failover<'a, ApiState>;
 impl Replication for ApiState {
     type Details = ();
 
-    fn switchover(switchover: &Switchover<'_>) -> Promotion {
-        let Some(cluster) = &switchover.primary.cluster else {
-            let measured = format!(
-                "Patroni on {} lists no members: its DCS does not respond",
-                switchover.from.pod.name
-            );
-            return Promotion::refused(vec![no_dcs(measured)]);
-        };
-        let mut objections = eligibility::objections(switchover, cluster);
-        objections.extend(postgres::check_unlogged_tables(switchover.answers));
-        Promotion::unless_refused(objections, || switchover.promotion())
-    }
-
-    fn failover(failover: &Failover<'_>) -> Promotion {
-        failover
-            .plan()
-            .unwrap_or_else(|objection| Promotion::refused(vec![objection]))
+    fn read_pods<'a>(answers: &ProbeAnswers<'a>) -> ProbedPods<'a, Self, Self::Details> {
+        answers.parse(Self::read)
     }
 
     fn reporter(pod: &str) -> String {
@@ -58,9 +46,34 @@ impl Replication for ApiState {
     }
 }
 
-/// Plans the promotion of a standby.
-pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    replication::plan(answers, request, &answers.parse(ApiState::read))
+/// Patroni decides the roles, so volumes are never exchanged.
+pub(super) const METHODS: PromotionMethods = PromotionMethods {
+    switchover: Some(|answers, request, from| {
+        replication::with_primary(answers, request, from, switchover)
+    }),
+    failover: Some(|answers, request, failed| {
+        replication::without_primary(answers, request, failed, failover)
+    }),
+    ..PromotionMethods::NONE
+};
+
+fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
+    let Some(cluster) = &switchover.primary.cluster else {
+        let measured = format!(
+            "Patroni on {} lists no members: its DCS does not respond",
+            switchover.from.pod.name
+        );
+        return Promotion::refused(vec![no_dcs(measured)]);
+    };
+    let mut objections = eligibility::objections(switchover, cluster);
+    objections.extend(postgres::check_unlogged_tables(switchover.answers));
+    Promotion::unless_refused(objections, || switchover.promotion())
+}
+
+fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
+    failover
+        .plan()
+        .unwrap_or_else(|objection| Promotion::refused(vec![objection]))
 }
 
 fn no_dcs(measured: String) -> Objection {
@@ -82,7 +95,7 @@ impl Switchover<'_> {
             .unwrap_or(&self.request.candidate.pod.name)
     }
 
-    fn promotion(&self) -> Promotion {
+    fn promotion(&self) -> Promotion<SwitchoverDetails> {
         let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
         Promotion {
             summary: format!(
@@ -93,7 +106,10 @@ impl Switchover<'_> {
             before: vec![steps::test_api_access(self.from)],
             promote: vec![steps::request_switchover(self)],
             after: vec![steps::wait_for_replicas(self)],
-            redirect: Redirect::ByFailoverManager,
+            details: SwitchoverDetails {
+                redirect: Redirect::ByFailoverManager,
+                ..SwitchoverDetails::default()
+            },
             ..Promotion::default()
         }
     }

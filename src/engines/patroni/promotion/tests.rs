@@ -2,6 +2,7 @@
 //! it; in synchronous mode, commits wait for pg-2.
 
 use super::super::ENGINE;
+use crate::engine::PlanPromotion;
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
     SwitchoverPath,
@@ -52,27 +53,32 @@ fn member_server(name: &str) -> MemberServer {
     }
 }
 
-fn promotion_for_workload(workload: &Workload, outputs: &[ProbeOutput], to: &str) -> Promotion {
+fn promotion_for_workload(
+    workload: &Workload,
+    outputs: &[ProbeOutput],
+    to: &str,
+) -> Promotion<SwitchoverDetails> {
     plan_promotion(
         workload,
         outputs,
         to,
-        OldPrimary::Healthy(member_server("pg-0")),
+        METHODS.switchover,
+        &member_server("pg-0"),
     )
 }
 
-fn plan_promotion(
+fn plan_promotion<Primary, Details>(
     workload: &Workload,
     outputs: &[ProbeOutput],
     to: &str,
-    old_primary: OldPrimary,
-) -> Promotion {
+    method: Option<PlanPromotion<Primary, Details>>,
+    old_primary: &Primary,
+) -> Promotion<Details> {
     let request = PromotionRequest {
         exchange: None,
         proxy: None,
         workload,
         candidate: member_server(to),
-        old_primary,
         siblings: NAMES
             .iter()
             .filter(|name| **name != "pg-0" && **name != to)
@@ -83,20 +89,21 @@ fn plan_promotion(
         unreachable: Vec::new(),
         restart_is_safe: false,
         accepted_loss: None,
-        verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
     };
-    with_answers(outputs, |answers| ENGINE.promotion(answers, &request))
+    with_answers(outputs, |answers| {
+        method.expect("a method")(answers, &request, old_primary)
+    })
 }
 
-fn promotion(scene: &str, change: (&str, &str), to: &str) -> Promotion {
+fn promotion(scene: &str, change: (&str, &str), to: &str) -> Promotion<SwitchoverDetails> {
     promotion_for_workload(&Workload::default(), &outputs(scene, change), to)
 }
 
 const UNCHANGED: (&str, &str) = ("pg-0", "pg-0");
 
-fn objections(promotion: &Promotion) -> Vec<(&str, &str)> {
+fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&str, &str)> {
     promotion
         .objections
         .iter()
@@ -126,7 +133,9 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
         descriptions(&promotion.after),
         ["wait for all other members to stream from pg-1"]
     );
-    assert!(promotion.fence.is_empty() && promotion.redirect == Redirect::ByFailoverManager);
+    assert!(
+        promotion.fence.is_empty() && promotion.details.redirect == Redirect::ByFailoverManager
+    );
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
         panic!("no command")
     };
@@ -269,7 +278,11 @@ fn without_primary(changes: &[(&str, &str)]) -> Vec<ProbeOutput> {
     outputs
 }
 
-fn failover(changes: &[(&str, &str)], loss_output: Option<&str>, node_ready: bool) -> Promotion {
+fn failover(
+    changes: &[(&str, &str)],
+    loss_output: Option<&str>,
+    node_ready: bool,
+) -> Promotion<FailoverDetails> {
     failover_by(without_primary(changes), loss_output, node_ready)
 }
 
@@ -277,7 +290,7 @@ fn failover_by(
     mut outputs: Vec<ProbeOutput>,
     loss_output: Option<&str>,
     node_ready: bool,
-) -> Promotion {
+) -> Promotion<FailoverDetails> {
     outputs.extend(
         loss_output.map(|loss_output| probe_stdout("pg-0", "postgres-remains", loss_output)),
     );
@@ -294,7 +307,8 @@ fn failover_by(
         &Workload::default(),
         &outputs,
         "pg-1",
-        OldPrimary::Failed(failed),
+        METHODS.failover,
+        &failed,
     ))
 }
 
@@ -311,7 +325,7 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
         objections(&refused),
         [("primaryKept", "Patroni still has pg-0 as the leader")]
     );
-    let hint = |refused: &Promotion| {
+    let hint = |refused: &Promotion<_>| {
         refused.objections[0]
             .hint
             .clone()
@@ -363,7 +377,7 @@ fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
     let promotion = failover(&[PAUSED], None, true);
     assert_eq!(objections(&promotion), []);
     assert!(
-        promotion.redirect == Redirect::ByFailoverManager
+        promotion.details.redirect == Redirect::ByFailoverManager
             && promotion
                 .notes
                 .iter()
@@ -388,7 +402,7 @@ fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
         promotion.after[0].effect.to_string(),
         "wait for pg-2 to stream from pg-1"
     );
-    assert!(promotion.rejoin.is_none());
+    assert!(promotion.details.rejoin.is_none());
 
     // The plan waits for the old leader only if Patroni can restart it.
     let check_count = |paused: &[_], ready| failover(paused, None, ready).after[0].ensures.len();
@@ -415,7 +429,7 @@ fn the_data_loss_is_measured_on_the_old_leader_or_estimated_by_patronis_lag() {
         "{}",
         unknown.summary
     );
-    let loss = unknown.loss.expect("a failover");
+    let loss = unknown.details.unreplicated.loss.expect("a failover");
     assert_eq!(
         loss.bytes,
         Known::unknown("no container is running in pg-0")

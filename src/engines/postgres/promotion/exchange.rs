@@ -10,16 +10,18 @@
 
 use super::check::PromotionCheck;
 use super::steps::{self, REJOIN_TIMEOUT, REPLICATION_TIMEOUT};
-use super::{Failover, Switchover, eligibility};
+use super::{Failover, Switchover, check_unlogged_tables, eligibility};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
 use crate::engine::replication::Responding;
-use crate::engine::{Handover, MemberServer, Promotion, PromotionRequest};
+use crate::engine::{
+    ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
+};
 use crate::engines::postgres::operations;
 use crate::engines::postgres::server::Server;
-use crate::plan::{Check, Effect, Step};
+use crate::plan::{Effect, Step};
 
-pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let request = switchover.request;
@@ -57,13 +59,15 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
     let description = format!("promote the data of {candidate} once it has all WAL");
     let promote = to.command(description, operations::PROMOTE_AFTER_SHUTDOWN.with(&[]));
     let is_attached = steps::streams_from(candidate, primary);
+    let mut objections = eligibility::exchange_objections(switchover);
+    objections.extend(check_unlogged_tables(switchover.answers));
     Promotion {
-        objections: eligibility::exchange_objections(switchover),
+        objections,
         summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
         interim_notes: eligibility::interim_notes(switchover, false),
         before,
         promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
-        handover: Handover {
+        details: ExchangeDetails {
             may_stop: vec![
                 PromotionCheck::PastCheckpoint {
                     primary: primary.clone(),
@@ -74,23 +78,22 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
                 PromotionCheck::Disconnected
                     .of(candidate, format!("{primary} has stopped sending WAL")),
             ],
-            started_when: vec![took_over(from, switchover.candidate)],
+            restart_risk: None,
+            takeover: takeover(from, switchover.candidate),
 
             demote: vec![
                 wait_until(is_attached.clone(), REJOIN_TIMEOUT),
                 steps::clean_up_standby(to, &slots, is_attached),
             ],
-            ..Handover::default()
         },
         after: follow(request, &switchover.siblings),
-        verify_write: steps::verify_write(request, &steps::candidate_address(switchover).port),
         ..Promotion::default()
     }
 }
 
-/// Turns a failover into one by exchange. The other standbys keep their settings, so the slots keep
+/// Plans a failover by exchange. The other standbys keep their settings, so the slots keep
 /// their names.
-pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
+pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeDetails> {
     let request = failover.request;
     let to = &failover.request.candidate;
     let slots = failover
@@ -106,15 +109,21 @@ pub(super) fn failover(failover: &Failover<'_>, plain: Promotion) -> Promotion {
         before.push(steps::set_synchronous_standby_names(to, ""));
     }
 
-    Promotion {
-        before,
-        handover: Handover {
-            started_when: vec![took_over(request.new_primary(), failover.candidate)],
-            ..Handover::default()
-        },
-        after: follow(request, &failover.siblings),
-        ..plain
-    }
+    Promotion::unless_refused(failover.objections(), || {
+        let plain = failover.promotion();
+        Promotion {
+            summary: plain.summary,
+            notes: plain.notes,
+            before,
+            promote: plain.promote,
+            after: follow(request, &failover.siblings),
+            details: FailoverByExchangeDetails {
+                unreplicated: plain.details.unreplicated,
+                takeover: takeover(request.new_primary(), failover.candidate),
+            },
+            ..Promotion::default()
+        }
+    })
 }
 
 fn create_missing(member: &MemberServer, server: &Server, mut slots: Vec<String>) -> Option<Step> {
@@ -149,10 +158,14 @@ fn take_place(switchover: &Switchover<'_>) -> Step {
     Step::idempotent(effect, steps::restore_primary(from), REJOIN_TIMEOUT)
 }
 
-fn took_over(primary: &MemberServer, candidate: &Server) -> Check {
+fn takeover(primary: &MemberServer, candidate: &Server) -> Takeover {
     let name = &primary.pod.name;
     let system = candidate.system_identifier.clone().unwrap_or_default();
-    PromotionCheck::TookOver { system }.of(name, format!("{name} is the primary"))
+    let took_over = PromotionCheck::TookOver { system }.of(name, format!("{name} is the primary"));
+    Takeover {
+        started_when: vec![took_over],
+        ..Takeover::default()
+    }
 }
 
 fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -> Vec<Step> {

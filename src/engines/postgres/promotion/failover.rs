@@ -17,7 +17,8 @@ use super::steps::Address;
 use super::{Failover, eligibility, names, steps};
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    AcceptedLoss, DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, answer,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, ProbeAnswers,
+    Promotion, Redirect, Unreplicated, answer,
 };
 use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server};
@@ -236,7 +237,7 @@ impl Failover<'_> {
         matching < crate::engines::postgres::sync::required_standbys(setting) as usize
     }
 
-    pub(super) fn promotion(&self) -> Promotion {
+    pub(super) fn promotion(&self) -> Promotion<FailoverDetails> {
         let to = &self.request.candidate;
         let from = self.failed_primary.pod.as_str();
         let port = self
@@ -296,7 +297,7 @@ impl Failover<'_> {
         }
 
         let mut interim_notes = Vec::new();
-        if self.uses_slots() && self.request.exchange.is_none() {
+        if self.uses_slots() {
             interim_notes.push(text!(
                 "{} retains WAL for {} in the meantime: watch the free disk space",
                 to.pod.name,
@@ -344,15 +345,19 @@ impl Failover<'_> {
                     )
                 })
                 .collect(),
-            verify_write: steps::verify_write(self.request, &address.port),
-            loss: Some(loss),
-            limit_loss: self.limit_loss(),
-            rejoin: Some(rejoin),
+            details: FailoverDetails {
+                unreplicated: Unreplicated {
+                    limit_loss: self.limit_loss(),
+                    ..Unreplicated::of(loss)
+                },
+                redirect: Redirect::BeforePromotion,
+                rejoin: Some(rejoin.into()),
+            },
             ..Promotion::default()
         }
     }
 
-    fn limit_loss(&self) -> Option<Rejoin> {
+    fn limit_loss(&self) -> Option<HelperTask> {
         let limit = if let Some(AcceptedLoss::Bytes(limit)) = self.request.accepted_loss {
             limit
         } else {
@@ -369,7 +374,7 @@ impl Failover<'_> {
             .request
             .candidate
             .process(operations::WAL_END.with(&[]));
-        Some(Rejoin::measuring(
+        Some(HelperTask::measuring(
             self.failed_primary.pod.as_str(),
             operation,
             input,
@@ -429,8 +434,8 @@ pub(super) fn rejoin(
     server: &Server,
     address: &Address,
     slot: &str,
-) -> Rejoin {
-    Rejoin {
+) -> HelperTask {
+    HelperTask {
         description: format!(
             "rewind {from} to {} in a helper pod (pg_rewind), or re-clone it",
             to.pod.name

@@ -25,8 +25,12 @@ use self::names::SyncStandbys;
 pub(super) use self::steps::{Address, create_slots, replicate_from, streams_from};
 use super::Server;
 use super::topology::{Details, read_pods};
+use crate::engine::probed::ProbedPods;
 use crate::engine::replication::{self, Replication};
-use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
+use crate::engine::{
+    ElectionDetails, FailedPrimary, FailoverDetails, MemberServer, OldPrimary, ProbeAnswers,
+    Promotion, PromotionMethods, PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
+};
 use crate::model::{Known, Probe};
 
 #[cfg(test)]
@@ -48,51 +52,75 @@ pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
 impl Replication for Server {
     type Details = Details;
 
-    fn switchover(switchover: &Switchover<'_>) -> Promotion {
-        let mut promotion = if repmgr::is_active(switchover.answers) {
-            repmgr::switchover(switchover)
-        } else if switchover.request.exchange.is_some() {
-            exchange::switchover(switchover)
-        } else {
-            switchover.promotion()
-        };
-        promotion
-            .objections
-            .extend(check_unlogged_tables(switchover.answers));
-        promotion
-    }
-
-    fn failover(failover: &Failover<'_>) -> Promotion {
-        if repmgr::is_active(failover.answers) {
-            let hint = "it does so within a minute if it sees a majority of the registered nodes; \
-                        otherwise bring a member back";
-            return Promotion::none(
-                "repmgrd runs the failover",
-                "a member that it has not promoted would restart as a standby",
-                Some(hint),
-            );
-        }
-        Promotion::unless_refused(failover.objections(), || match failover.request.exchange {
-            Some(_) => exchange::failover(failover, failover.promotion()),
-            None => failover.promotion(),
-        })
+    fn read_pods<'a>(answers: &ProbeAnswers<'a>) -> ProbedPods<'a, Self, Self::Details> {
+        read_pods(answers.pods, answers.outputs)
     }
 }
 
-/// Plans the promotion of a standby.
-pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-    replication::plan(answers, request, &read_pods(answers.pods, answers.outputs))
+/// The methods by which a standby replaces the primary.
+pub(in crate::engines) const METHODS: PromotionMethods = PromotionMethods {
+    switchover: Some(plan_switchover),
+    exchange: Some(|answers, request, from| {
+        replication::with_primary(answers, request, from, exchange::switchover)
+    }),
+    election: Some(plan_election),
+    failover: Some(plan_failover),
+    failover_by_exchange: Some(|answers, request, failed| {
+        replication::without_primary(answers, request, failed, exchange::failover)
+    }),
+    needs_election: repmgr::is_active,
+    test_write: Some(steps::test_write),
+};
+
+pub(in crate::engines) fn plan_switchover(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    from: &MemberServer,
+) -> Promotion<SwitchoverDetails> {
+    replication::with_primary(answers, request, from, |switchover: &Switchover<'_>| {
+        switchover.promotion()
+    })
+}
+
+pub(in crate::engines) fn plan_election(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    from: &MemberServer,
+) -> Promotion<ElectionDetails> {
+    replication::with_primary(answers, request, from, repmgr::election)
+}
+
+pub(in crate::engines) fn plan_failover(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    failed: &FailedPrimary,
+) -> Promotion<FailoverDetails> {
+    replication::without_primary(answers, request, failed, failover)
+}
+
+fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
+    if repmgr::is_active(failover.answers) {
+        let hint = "it does so within a minute if it sees a majority of the registered nodes; \
+                    otherwise bring a member back";
+        return Promotion::none(
+            "repmgrd runs the failover",
+            "a member that it has not promoted would restart as a standby",
+            Some(hint),
+        );
+    }
+    Promotion::unless_refused(failover.objections(), || failover.promotion())
 }
 
 /// Builds the probe for data that exists only on the old primary.
 pub(in crate::engines) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
+    old_primary: &OldPrimary,
+    candidate: &MemberServer,
 ) -> Option<Probe> {
-    match &request.old_primary {
+    match old_primary {
         OldPrimary::Healthy(primary) => Some(unlogged::probe(primary)),
         OldPrimary::Failed(failed) => {
-            failover::measure_data_loss(answers, &request.candidate, failed.server.as_ref()?)
+            failover::measure_data_loss(answers, candidate, failed.server.as_ref()?)
         }
     }
 }
@@ -210,12 +238,15 @@ impl Switchover<'_> {
         )
     }
 
-    fn promotion(&self) -> Promotion {
+    fn promotion(&self) -> Promotion<SwitchoverDetails> {
         let (fast, why) = self.choose_path();
         let (pause, steps_until_commits) = self.write_pause(fast);
+        let mut objections = eligibility::objections(self);
+        objections.extend(check_unlogged_tables(self.answers));
+
         Promotion {
             // Build the steps even if a safety check fails: the user can override it.
-            objections: eligibility::objections(self),
+            objections,
             summary: format!("no data loss; writes pause {pause} ({why})"),
             notes: eligibility::notes(self),
             interim_notes: eligibility::interim_notes(self, fast),
@@ -227,11 +258,17 @@ impl Switchover<'_> {
                 steps::promote_after_fencing(self)
             }],
             after: steps::after(self, fast),
-            steps_until_commits,
-            verify_write: steps::verify_write(self.request, &steps::candidate_address(self).port),
-            in_one_batch: true,
-            records_safe_restart: !self.request.restart_is_safe,
-            ..Promotion::default()
+            details: SwitchoverDetails {
+                path: Some(if fast {
+                    SwitchoverPath::Fast
+                } else {
+                    SwitchoverPath::Safe
+                }),
+                redirect: Redirect::BeforePromotion,
+                in_one_batch: true,
+                steps_until_commits,
+                records_safe_restart: !self.request.restart_is_safe,
+            },
         }
     }
 }

@@ -5,7 +5,7 @@ use super::eligibility::check_replay_active;
 use super::steps::Address;
 use super::{PromotionCheck, failover, steps};
 use crate::engine::condition::Condition;
-use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
+use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairDetails, RepairRequest};
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPods, read_pods};
 use crate::model::{Objection, Rule, Verdict};
@@ -15,7 +15,7 @@ use crate::phrase::{kubectl, text};
 pub(in crate::engines::postgres) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
-) -> Option<Promotion> {
+) -> Option<Promotion<RepairDetails>> {
     let to = &request.primary;
     let name = request.primary.pod.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
@@ -40,7 +40,7 @@ pub(in crate::engines::postgres) fn repair(
         primary.in_recovery || !is_streaming_from(&member.pod.name, server, primary, &probed_pods)
     };
     let detached: Vec<_> = standbys.iter().filter(is_detached).collect();
-    let mut repair = Promotion {
+    let mut repair: Promotion<RepairDetails> = Promotion {
         notes: diverged.iter().map(needs_rebuild).collect(),
         ..Promotion::default()
     };
@@ -111,13 +111,14 @@ pub(in crate::engines::postgres) fn repair(
             .chain([primary])
             .any(|server| !slot(server).is_empty());
         let slot = uses_slots.then(|| fenced.pod.as_str().replace('-', "_"));
-        repair.rejoin = Some(failover::rejoin(
+        let task = failover::rejoin(
             fenced.pod.as_str(),
             to,
             primary,
             &address,
             slot.as_deref().unwrap_or_default(),
-        ));
+        );
+        repair.details.rejoin = Some(task.into());
         missing.extend(slot);
     }
 

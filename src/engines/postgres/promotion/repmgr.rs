@@ -11,11 +11,11 @@
 
 use super::check::PromotionCheck;
 use super::steps::{self, REPLICATION_TIMEOUT};
-use super::{Switchover, eligibility};
+use super::{Switchover, check_unlogged_tables, eligibility};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
 use crate::engine::{
-    FailoverManager, Handover, MemberServer, ProbeAnswers, Promotion, Rebuild, Redirect,
+    ElectionDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, Rebuild,
 };
 use crate::engines::postgres::operations;
 use crate::phrase::text;
@@ -38,7 +38,7 @@ pub(super) fn is_active(answers: &ProbeAnswers<'_>) -> bool {
     variables.any(|name| name.starts_with("REPMGR_"))
 }
 
-pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails> {
     let request = switchover.request;
     let from = switchover.from;
     let to = &switchover.request.candidate;
@@ -102,8 +102,10 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         )
     });
 
+    let mut objections = eligibility::manager_objections(switchover);
+    objections.extend(check_unlogged_tables(switchover.answers));
     Promotion {
-        objections: eligibility::manager_objections(switchover),
+        objections,
         summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that \
                   the primary is down"
             .to_owned(),
@@ -111,8 +113,8 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         before: daemons.chain(backend).chain([prefer]).collect(),
         promote: vec![elected],
         after: [restored].into_iter().chain(followed).collect(),
-        handover: Handover {
-            take_over: Vec::from_iter(write.map(|step| Step {
+        details: ElectionDetails {
+            await_writes: Vec::from_iter(write.map(|step| Step {
                 timeout: ELECTION_TIMEOUT,
                 ..step
             })),
@@ -123,18 +125,11 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
                 }
                 .of(primary, format!("{candidate} streams from {primary}")),
             ],
-            demote: vec![wait_until(
+            await_rejoin: vec![wait_until(
                 steps::all_stream_from(candidate),
                 Rebuild::TIMEOUT,
             )],
-            ..Handover::default()
         },
-        verify_write: request
-            .verify_host
-            .as_ref()
-            .map(|host| steps::write_through(to, request.proxy.as_ref().unwrap_or(host), &port)),
-        redirect: Redirect::ByFailoverManager,
-        needs_absence: true,
         ..Promotion::default()
     }
 }

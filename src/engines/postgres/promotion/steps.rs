@@ -5,8 +5,9 @@ use super::check::{PromotionCheck, slot_names, slots_dropped, slots_exist};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::step;
 use crate::engine::removal::observed_undo;
-use crate::engine::{MemberServer, PromotionRequest};
+use crate::engine::{MemberServer, ProbeAnswers, PromotionRequest};
 use crate::engines::postgres::operations;
+use crate::engines::postgres::topology::read_pods;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
 
 /// Timeout of a command that changes a setting.
@@ -458,13 +459,15 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
     )
 }
 
-/// Tests a write through the Service that clients use.
-pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
-    Some(write_through(
-        request.new_primary(),
-        request.verify_host.as_ref()?,
-        port,
-    ))
+/// The step of `--verify-write`. A primary that is down now will use the port of the other members.
+pub(super) fn test_write(answers: &ProbeAnswers<'_>, primary: &MemberServer, host: &str) -> Step {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let server = probed_pods
+        .answer_of(&primary.pod.name)
+        .ok()
+        .or_else(|| probed_pods.servers().next());
+    let port = server.and_then(|server| server.settings.port.as_deref());
+    write_through(primary, host, port.unwrap_or("5432"))
 }
 
 pub(super) fn write_through(to: &MemberServer, host: &str, port: &str) -> Step {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::promotion;
+use crate::engine::PlanPromotion;
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
     SwitchoverPath,
@@ -67,7 +68,7 @@ impl Scene {
         })
     }
 
-    fn promotion(&self, path: SwitchoverPath, image: &str) -> Promotion {
+    fn promotion(&self, path: SwitchoverPath, image: &str) -> Promotion<SwitchoverDetails> {
         self.promotion_with_backoff(path, image, Known::Value(0))
     }
 
@@ -76,9 +77,10 @@ impl Scene {
         path: SwitchoverPath,
         image: &str,
         backoff: Known<u64>,
-    ) -> Promotion {
+    ) -> Promotion<SwitchoverDetails> {
         self.promotion_by(
-            OldPrimary::Healthy(member_server("db-0")),
+            METHODS.switchover,
+            &member_server("db-0"),
             path,
             image,
             backoff,
@@ -88,7 +90,7 @@ impl Scene {
 
     /// The failover to db-1 while db-0 does not respond; `remains` is the output of
     /// `measure-data-loss.sh`.
-    fn failover(mut self, loss_output: &str, node_ready: bool) -> Promotion {
+    fn failover(mut self, loss_output: &str, node_ready: bool) -> Promotion<FailoverDetails> {
         self.0[0] = Value::Null;
         self.1 = Some(loss_output.to_owned());
         let failed = FailedPrimary {
@@ -101,7 +103,8 @@ impl Scene {
             former_node: None,
         };
         self.promotion_by(
-            OldPrimary::Failed(failed),
+            METHODS.failover,
+            &failed,
             SwitchoverPath::Auto,
             "postgres:17",
             Known::Value(0),
@@ -109,14 +112,15 @@ impl Scene {
         )
     }
 
-    fn promotion_by(
+    fn promotion_by<Primary, Details>(
         &self,
-        old_primary: OldPrimary,
+        method: Option<PlanPromotion<Primary, Details>>,
+        old_primary: &Primary,
         path: SwitchoverPath,
         image: &str,
         restart_backoff: Known<u64>,
         exchange: Option<MemberServer>,
-    ) -> Promotion {
+    ) -> Promotion<Details> {
         let mut workload = Workload::default();
         workload.template.containers = vec![ContainerSpec {
             name: "postgres".into(),
@@ -129,18 +133,16 @@ impl Scene {
             proxy: None,
             workload: &workload,
             candidate: member_server("db-1"),
-            old_primary,
             siblings: vec![member_server("db-2")],
             max_lag_bytes: 1 << 24,
             path,
             unreachable: Vec::new(),
             restart_is_safe: false,
             accepted_loss: None,
-            verify_host: Some("db-rw".to_owned()),
             restart_backoff,
             replace_pod: None,
         };
-        self.with_answers(|answers| promotion(answers, &request))
+        self.with_answers(|answers| method.expect("a method")(answers, &request, old_primary))
     }
 
     fn objection_codes(&self) -> Vec<&'static str> {
@@ -157,7 +159,7 @@ impl Scene {
     }
 }
 
-fn step_descriptions(promotion: &Promotion) -> Vec<String> {
+fn step_descriptions<Details>(promotion: &Promotion<Details>) -> Vec<String> {
     let Promotion {
         before,
         fence,
@@ -262,7 +264,8 @@ fn the_fast_path_and_the_exchange_need_a_version_with_a_known_checkpoint_record(
         assert_eq!(switchover.fence.is_empty(), is_known, "{version}");
 
         let exchange = scene.promotion_by(
-            OldPrimary::Healthy(member_server("db-0")),
+            METHODS.exchange,
+            &member_server("db-0"),
             SwitchoverPath::Auto,
             "postgres",
             Known::Value(0),
@@ -505,7 +508,7 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
     for (loss_output, bytes, transactions, expected) in cases {
         let promotion = without_primary().failover(loss_output, true);
         assert_eq!(promotion.objections, []);
-        let loss = promotion.loss.expect("a failover");
+        let loss = promotion.details.unreplicated.loss.expect("a failover");
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
         assert!(
             promotion.summary.contains(expected),
@@ -519,7 +522,7 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
         r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#,
     ] {
         let promotion = without_primary().failover(loss_output, true);
-        let loss = promotion.loss.expect("a failover");
+        let loss = promotion.details.unreplicated.loss.expect("a failover");
         assert!(
             loss.bytes.value().is_none() && loss.transactions.value().is_none(),
             "{loss_output}: {loss:?}"
@@ -643,18 +646,4 @@ fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
     };
     assert!(!steps("") && !steps("*") && !steps("ANY 1 (db_0, db_2)"));
     assert!(steps("db_0") && steps("2 (db_0, db_2)"));
-}
-
-#[test]
-fn a_write_is_tested_through_the_service_of_the_clients() {
-    let verify_step =
-        |promotion: Promotion| promotion.verify_write.expect("a step").effect.to_string();
-    assert_eq!(
-        verify_step(Scene::new().promotion(SwitchoverPath::Auto, "postgres:17")),
-        "test a write through db-rw"
-    );
-    assert_eq!(
-        verify_step(without_primary().failover(LOSS_OUTPUT, true)),
-        "test a write through db-rw"
-    );
 }

@@ -3,7 +3,7 @@
 
 use super::Switchover;
 use super::check::{is_master, replicates_from};
-use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::cluster::{ClusterView, slots};
 use crate::engines::redis::operations;
 use crate::model::{Objection, Rule};
@@ -14,7 +14,7 @@ use crate::plan::{AppliedWhen, Step, Timeout, Undo, When};
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the objections and steps.
-pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     let view = ClusterView::of(switchover.probed_pods);
     let objections = objections(switchover, &view);
     if !objections.is_empty() {
@@ -56,7 +56,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         ),
         notes: vec!["the nodes redirect cluster clients to the new master".into()],
         promote: vec![promote],
-        redirect: Redirect::ByFailoverManager,
+        details: SwitchoverDetails {
+            redirect: Redirect::ByFailoverManager,
+            ..SwitchoverDetails::default()
+        },
         ..Promotion::default()
     }
 }

@@ -9,7 +9,7 @@
 use super::Failover;
 use super::check::{pod_replicates_from, replicates_from};
 use crate::engine::voting_group::is_majority;
-use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::engine::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
 use crate::engines::redis::cluster::{ClusterNode, ClusterView};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
@@ -26,7 +26,7 @@ pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if t
     to be down, run `CLUSTER FAILOVER TAKEOVER` on a replica: it takes over without a vote";
 
 /// Returns the objections and steps.
-pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
+pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     let view = ClusterView::of(failover.probed_pods);
     let objections = objections(failover, &view);
     if !objections.is_empty() {
@@ -55,8 +55,11 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
             ),
         ],
         promote: vec![Step { ensures, ..promote }],
-        redirect: Redirect::ByFailoverManager,
-        rejoins_when: Some(pod_replicates_from(from, to)),
+        details: FailoverDetails {
+            unreplicated: Unreplicated::of(failover.data_loss()),
+            redirect: Redirect::ByFailoverManager,
+            rejoin: Some(Rejoin::ByFailoverManager(pod_replicates_from(from, to))),
+        },
         ..failover.base_promotion()
     }
 }

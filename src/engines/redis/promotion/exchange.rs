@@ -17,7 +17,9 @@ use super::failover_command::{COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{FENCE_REPLICAS, Failover, Switchover};
 use crate::engine::operation::Definition;
 use crate::engine::promotion::wait_until;
-use crate::engine::{Handover, MemberServer, Promotion, PromotionRequest};
+use crate::engine::{
+    ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
+};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::model::{Known, Objection, Rule};
@@ -27,7 +29,7 @@ use crate::plan::{AppliedWhen, Effect, Reversal, Step, Timeout, Undo};
 /// Timeout for writing all data to a file.
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
 
-pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let request = switchover.request;
     let from = switchover.from;
     let to = &switchover.request.candidate;
@@ -58,19 +60,21 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
         )],
         fence,
         promote: vec![hand_over(request, candidate)],
-        restart_risk: (master.persists != Known::Value(true)).then(|| {
-            format!(
-                "{} saves no data: it would restart empty, and its replicas would resync from it",
-                from.pod.name
-            )
-        }),
-        handover: Handover {
+        details: ExchangeDetails {
+            restart_risk: (master.persists != Known::Value(true)).then(|| {
+                format!(
+                    "{} saves no data: it would restart empty, and its replicas would resync from \
+                     it",
+                    from.pod.name
+                )
+            }),
             may_stop: vec![
                 is_fenced(from),
                 all_caught_up(from, switchover.members().map(|(_, server)| server)),
             ],
             demote: vec![wait_until(replicates_from(to, from), REPLICATION_TIMEOUT)],
-            ..handover(request, candidate)
+            stopped_when: Vec::new(),
+            takeover: takeover(request, candidate),
         },
         after: follow(request),
         ..Promotion::default()
@@ -78,10 +82,11 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion {
 }
 
 /// The settings of the failed master are unknown, so the candidate writes both kinds of files.
-pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) -> Promotion {
+pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeDetails> {
     let request = failover.request;
     let to = &failover.request.candidate;
     let from = failover.failed_primary.pod.as_str();
+    let mut objections = failover.objections();
     objections.extend(check_files(request, failover.candidate));
     Promotion::unless_refused(objections, || Promotion {
         before: vec![prepare_files(to, failover.candidate, true)],
@@ -90,8 +95,10 @@ pub(super) fn failover(failover: &Failover<'_>, mut objections: Vec<Objection>) 
             ..save_snapshot(to)
         }],
         promote: vec![hand_over(request, failover.candidate)],
-        restart_risk: failover.restart_risk(),
-        handover: handover(request, failover.candidate),
+        details: FailoverByExchangeDetails {
+            unreplicated: failover.unreplicated(),
+            takeover: takeover(request, failover.candidate),
+        },
         after: follow(request),
         ..failover.base_promotion()
     })
@@ -286,11 +293,11 @@ fn hand_over(request: &PromotionRequest<'_>, candidate: &Server) -> Step {
     )
 }
 
-fn handover(request: &PromotionRequest<'_>, candidate: &Server) -> Handover {
+fn takeover(request: &PromotionRequest<'_>, candidate: &Server) -> Takeover {
     let master = request.new_primary();
-    Handover {
+    Takeover {
         started_when: vec![has_loaded(master, candidate), is_master(master)],
-        ..Handover::default()
+        ..Takeover::default()
     }
 }
 

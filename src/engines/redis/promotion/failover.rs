@@ -23,7 +23,10 @@ use super::failover_command::{
 use super::{Failover, eligibility};
 use crate::engine::promotion::step;
 use crate::engine::replication::{check_dns_name, not_most_advanced};
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, Promotion, Rejoin};
+use crate::engine::{
+    DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, Promotion, Redirect,
+    Rejoin, Unreplicated,
+};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
 use crate::model::{Known, Objection, Rule, Workload, is_at};
@@ -34,11 +37,8 @@ use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, 
 pub(in crate::engines::redis) const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Returns the objections and steps for promoting a replica without its master.
-pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
+pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     let mut objections = failover.objections();
-    if failover.request.exchange.is_some() {
-        return super::exchange::failover(failover, objections);
-    }
     objections.extend(check_dns_name(&failover.request.candidate));
     match (
         &failover.request.candidate.host,
@@ -179,16 +179,12 @@ impl Failover<'_> {
         others.collect()
     }
 
-    fn promotion(&self, host: &str, upstream: &Upstream) -> Promotion {
+    fn promotion(&self, host: &str, upstream: &Upstream) -> Promotion<FailoverDetails> {
         let to = &self.request.candidate;
         // All servers of a StatefulSet use the same port.
         let port = upstream.port.as_str();
         let servers = self.members().map(|(_, server)| server);
-        let Promotion {
-            rejoin,
-            demote_on_return,
-            ..
-        } = rejoin(
+        let rejoin = rejoin(
             self.request.workload,
             self.failed_primary,
             servers,
@@ -208,7 +204,7 @@ impl Failover<'_> {
         promote.ensures.push(has_data(to, self.candidate));
 
         Promotion {
-            notes: self.notes(rejoin.is_some()),
+            notes: self.notes(matches!(rejoin, Rejoin::PrepareVolumes(_))),
             before: connection_tests
                 .chain([test_config_rewrite(
                     to,
@@ -216,7 +212,6 @@ impl Failover<'_> {
                 )])
                 .collect(),
             promote: vec![promote],
-            restart_risk: self.restart_risk(),
             // An interrupted promotion counts as done even if it has not saved the role.
             after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
                 .chain(
@@ -225,8 +220,11 @@ impl Failover<'_> {
                         .map(|member| replicate_from(member, to, host, port)),
                 )
                 .collect(),
-            rejoin,
-            demote_on_return,
+            details: FailoverDetails {
+                unreplicated: self.unreplicated(),
+                redirect: Redirect::BeforePromotion,
+                rejoin: Some(rejoin),
+            },
             ..self.base_promotion()
         }
     }
@@ -235,7 +233,7 @@ impl Failover<'_> {
     /// candidate's settings. An AOF survives a crash of the process, but a crash of the node may
     /// lose its last writes.
     /// <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
-    pub(super) fn restart_risk(&self) -> Option<String> {
+    fn restart_risk(&self) -> Option<String> {
         let from = &self.failed_primary.pod;
         if self.candidate.has_aof && self.failed_primary.node_ready {
             return None;
@@ -246,7 +244,7 @@ impl Failover<'_> {
     }
 
     /// Describes the data loss, which does not depend on how the candidate is promoted.
-    pub(super) fn base_promotion(&self) -> Promotion {
+    pub(super) fn base_promotion<Details: Default>(&self) -> Promotion<Details> {
         let loss = self.data_loss();
         let estimate = loss
             .estimate
@@ -258,14 +256,21 @@ impl Failover<'_> {
             summary: format!(
                 "failover discards data that exists only on {from}; its size is unknown{estimate}"
             ),
-            loss: Some(loss),
             ..Promotion::default()
+        }
+    }
+
+    /// The data at stake if the failed master is stopped before the promotion.
+    pub(super) fn unreplicated(&self) -> Unreplicated {
+        Unreplicated {
+            restart_risk: self.restart_risk(),
+            ..Unreplicated::of(self.data_loss())
         }
     }
 
     /// Returns the data loss. The latest offset of a master is only in its memory, so the loss is
     /// unknown.
-    fn data_loss(&self) -> DataLoss {
+    pub(super) fn data_loss(&self) -> DataLoss {
         let why = format!(
             "the last replication offset of {} is unknown",
             self.failed_primary.pod
@@ -369,14 +374,17 @@ pub(super) fn rejoin<'s>(
     to: &MemberServer,
     host: &str,
     port: &str,
-) -> Promotion {
+) -> Rejoin {
     let from = failed.pod.as_str();
     let file = servers.next().and_then(|server| server.file.as_deref());
     let file = file.filter(|file| {
         servers.all(|server| server.file.as_deref() == Some(file))
             && eligibility::is_on_pvc(workload, &failed.container, file)
     });
-    let rejoin = file.map(|file| Rejoin {
+    let Some(file) = file else {
+        return Rejoin::DemoteOnReturn(Box::new(demote(workload, from, to, host, port)));
+    };
+    Rejoin::from(HelperTask {
         description: format!(
             "configure {from} to start as a replica of {}, in a helper pod",
             to.pod.name
@@ -391,14 +399,7 @@ pub(super) fn rejoin<'s>(
         ),
         rejoined_when: vec![pod_replicates_from(from, to)],
         after: Vec::new(),
-    });
-    Promotion {
-        rejoin,
-        demote_on_return: file
-            .is_none()
-            .then(|| demote(workload, from, to, host, port)),
-        ..Promotion::default()
-    }
+    })
 }
 
 /// Makes the old master a replica as soon as it responds.

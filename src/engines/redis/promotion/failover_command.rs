@@ -5,7 +5,7 @@ use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::promotion::step;
 use crate::engine::replication::check_dns_name;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::redis::operations;
 use crate::plan::{AppliedWhen, Operation, Reversal, Step, Timeout, Undo};
 
@@ -24,7 +24,7 @@ fn name(member: &MemberServer) -> &str {
 }
 
 /// Returns the objections and steps.
-pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     let mut objections = eligibility::objections(switchover);
     let listed = eligibility::listed_candidate(switchover);
     let host = switchover.request.candidate.host.clone();
@@ -63,7 +63,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         ],
         promote: vec![promote],
         after: after(switchover, &host, &port),
-        in_one_batch: true,
+        details: SwitchoverDetails {
+            in_one_batch: true,
+            ..SwitchoverDetails::default()
+        },
         ..Promotion::default()
     }
 }

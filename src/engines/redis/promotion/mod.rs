@@ -32,7 +32,10 @@ use super::topology::{
     Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods,
 };
 use crate::engine::replication::{self, Replication};
-use crate::engine::{FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{
+    FailoverDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionMethods,
+    SwitchoverDetails,
+};
 use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
 pub(super) use check::PromotionCheck;
 pub(super) use eligibility::is_on_pvc;
@@ -46,42 +49,64 @@ type Failover<'a> = replication::Failover<'a, Server>;
 impl Replication for Server {
     type Details = Details;
 
-    fn switchover(switchover: &Switchover<'_>) -> Promotion {
-        if is_cluster(switchover.probed_pods) {
-            cluster_failover::promotion(switchover)
-        } else if has_sentinels(switchover.probed_pods) {
-            sentinel_switchover::promotion(switchover)
-        } else if switchover.request.exchange.is_some() {
-            exchange::switchover(switchover)
-        } else {
-            failover_command::promotion(switchover)
-        }
-    }
-
-    fn failover(failover: &Failover<'_>) -> Promotion {
-        if is_cluster(failover.probed_pods) {
-            cluster_failover_force::promotion(failover)
-        } else if has_sentinels(failover.probed_pods) {
-            sentinel_failover::promotion(failover)
-        } else {
-            failover::promotion(failover)
-        }
+    fn read_pods<'a>(answers: &ProbeAnswers<'a>) -> ProbedPods<'a> {
+        read_pods(answers.pods, answers.outputs)
     }
 }
 
-/// Returns the objections and steps for promoting a replica.
-pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+/// The methods by which a replica replaces the master.
+pub(super) const METHODS: PromotionMethods = PromotionMethods {
+    switchover: Some(|answers, request, from| {
+        let promotion = replication::with_primary(answers, request, from, switchover);
+        check_new_master(promotion, answers, &request.candidate)
+    }),
+    failover: Some(|answers, request, failed| {
+        let promotion = replication::without_primary(answers, request, failed, failover);
+        check_new_master(promotion, answers, &request.candidate)
+    }),
+    exchange: Some(|answers, request, from| {
+        replication::with_primary(answers, request, from, exchange::switchover)
+    }),
+    failover_by_exchange: Some(|answers, request, failed| {
+        replication::without_primary(answers, request, failed, exchange::failover)
+    }),
+    ..PromotionMethods::NONE
+};
+
+fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
+    if is_cluster(switchover.probed_pods) {
+        cluster_failover::promotion(switchover)
+    } else if has_sentinels(switchover.probed_pods) {
+        sentinel_switchover::promotion(switchover)
+    } else {
+        failover_command::promotion(switchover)
+    }
+}
+
+fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
+    if is_cluster(failover.probed_pods) {
+        cluster_failover_force::promotion(failover)
+    } else if has_sentinels(failover.probed_pods) {
+        sentinel_failover::promotion(failover)
+    } else {
+        failover::promotion(failover)
+    }
+}
+
+/// Adds the objections against another member becoming the master, by whatever command.
+fn check_new_master<D: Default>(
+    mut promotion: Promotion<D>,
+    answers: &ProbeAnswers<'_>,
+    candidate: &MemberServer,
+) -> Promotion<D> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     if let Some(objection) = check_no_other_sentinels(&probed_pods) {
         return Promotion::refused(vec![objection]);
     }
-    let mut promotion = replication::plan(answers, request, &probed_pods);
-    if request.exchange.is_none() {
-        promotion.objections.extend(eligibility::check_durability(
-            &request.candidate.pod.name,
-            &probed_pods,
-        ));
-    }
+    promotion.objections.extend(eligibility::check_durability(
+        &candidate.pod.name,
+        &probed_pods,
+    ));
     promotion
 }
 

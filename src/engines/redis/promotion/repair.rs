@@ -5,7 +5,7 @@ use super::eligibility::check_role_saved;
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role};
 use crate::engine::promotion::step;
-use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
+use crate::engine::{ProbeAnswers, Promotion, Rejoin, RepairDetails, RepairRequest};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::read_pods;
@@ -17,12 +17,12 @@ use crate::plan::{AppliedWhen, Step, Undo};
 pub(in crate::engines::redis) fn repair(
     answers: &ProbeAnswers<'_>,
     request: &RepairRequest<'_>,
-) -> Option<Promotion> {
+) -> Option<Promotion<RepairDetails>> {
     let to = &request.primary;
     let name = request.primary.pod.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let (master, replicas) = request.read_all(&probed_pods)?;
-    let mut repair = Promotion::default();
+    let mut repair = Promotion::<RepairDetails>::default();
     if let Some(fenced) = request.fenced {
         let servers = replicas.iter().map(|(_, server)| *server).chain([master]);
         // Replicas may use a port other than the one that the master reports, for TLS.
@@ -30,14 +30,14 @@ pub(in crate::engines::redis) fn repair(
             .clone()
             .find_map(|server| Some(&server.upstream.as_ref()?.port))
             .or(master.port.as_ref())?;
-        repair = rejoin(
+        repair.details.rejoin = Some(rejoin(
             request.workload,
             fenced,
             servers,
             to,
             to.host.as_deref()?,
             port,
-        );
+        ));
     }
 
     let needs_promotion = master.upstream.is_some();
@@ -119,17 +119,12 @@ pub(in crate::engines::redis) fn repair(
         ));
     }
 
-    let last_step = repair
-        .after
-        .last_mut()
-        .or(repair.demote_on_return.as_mut())
-        .map(|step| &mut step.ensures);
-    if let Some(ensures) = last_step.or(repair
-        .rejoin
-        .as_mut()
-        .map(|rejoin| &mut rejoin.rejoined_when))
-    {
-        ensures.push(has_data(to, master));
+    let keeps_data = has_data(to, master);
+    match (repair.after.last_mut(), &mut repair.details.rejoin) {
+        (Some(last), _) => last.ensures.push(keeps_data),
+        (None, Some(Rejoin::DemoteOnReturn(demote))) => demote.ensures.push(keeps_data),
+        (None, Some(Rejoin::PrepareVolumes(task))) => task.rejoined_when.push(keeps_data),
+        (None, Some(Rejoin::ByFailoverManager(_)) | None) => {}
     }
     Some(repair)
 }

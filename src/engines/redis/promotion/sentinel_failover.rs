@@ -11,7 +11,7 @@ use super::check::{
 };
 use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
 use crate::engine::promotion::step;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
 use crate::engines::redis::operations;
 use crate::engines::redis::topology::ProbedPod;
 use crate::model::{Objection, Rule};
@@ -29,7 +29,7 @@ struct Sentinel<'s> {
 }
 
 /// Returns the objections and steps.
-pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
+pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     let to = &failover.request.candidate;
     let mut objections = failover.objections();
     objections.extend(check_no_failover_running(failover));
@@ -75,10 +75,14 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         before: vec![raise_priority(to, priority, name)],
         promote: vec![trigger_failover(failover, &sentinel)],
         after: vec![restore_priority(failover, priority, name)],
-        rejoins_when: Some(pod_replicates_from(
-            failover.failed_primary.pod.as_str(),
-            to,
-        )),
+        details: FailoverDetails {
+            unreplicated: Unreplicated::of(failover.data_loss()),
+            redirect: Redirect::BeforePromotion,
+            rejoin: Some(Rejoin::ByFailoverManager(pod_replicates_from(
+                failover.failed_primary.pod.as_str(),
+                to,
+            ))),
+        },
         ..failover.base_promotion()
     }
 }

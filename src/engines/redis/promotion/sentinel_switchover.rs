@@ -13,7 +13,7 @@ use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
 use crate::engine::operation::Definition;
 use crate::engine::promotion::step;
-use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
@@ -45,7 +45,7 @@ pub(super) const FAILOVER: [Definition; 2] = [
 ];
 
 /// Returns the objections and steps.
-pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
+pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     let mut objections = eligibility::objections(switchover);
     objections.extend(check_sentinels(switchover));
     objections.extend(check_no_fence_left(switchover));
@@ -106,7 +106,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             ..fence(switchover, &min_replicas)
         }],
         promote: vec![switch_master(switchover, &sentinel)],
-        redirect: Redirect::AfterPromotion,
+        details: SwitchoverDetails {
+            redirect: Redirect::AfterPromotion,
+            ..SwitchoverDetails::default()
+        },
         after: vec![
             demote(switchover, &min_replicas, &address.host, &address.port),
             restore_priority(switchover, priority),

@@ -3,10 +3,13 @@
 
 use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
+use crate::engine::PlanPromotion;
 use crate::engine::{
     FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
     RepairRequest, SwitchoverPath,
 };
+use crate::engine::{Rejoin, RepairDetails};
+use crate::engines::tests::helper_task;
 use crate::engines::tests::probe_stdout;
 use crate::model::{
     Answer, ClaimTemplate, ContainerSpec, Known, ObjectionKind, Pod, PodName, ProbeOutput, Rule,
@@ -48,22 +51,25 @@ fn promotion_for_workload(
     outputs: &[ProbeOutput],
     from: &str,
     to: &str,
-) -> Promotion {
+) -> Promotion<SwitchoverDetails> {
     plan_promotion(
         workload,
         outputs,
-        (from, OldPrimary::Healthy(member_server(from))),
+        from,
+        METHODS.switchover,
+        &member_server(from),
         to,
     )
 }
 
-fn plan_promotion(
+fn plan_promotion<Primary, Details>(
     workload: &Workload,
     outputs: &[ProbeOutput],
-    from: (&str, OldPrimary),
+    from: &str,
+    method: Option<PlanPromotion<Primary, Details>>,
+    old_primary: &Primary,
     to: &str,
-) -> Promotion {
-    let (from, old_primary) = from;
+) -> Promotion<Details> {
     let set = from.split('-').next().expect("a set");
     let pods = pods(set);
     let others = pods
@@ -75,21 +81,21 @@ fn plan_promotion(
         proxy: None,
         workload,
         candidate: member_server(to),
-        old_primary,
         siblings: others.map(member_server).collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
         accepted_loss: None,
-        verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
     };
-    with_answers(set, outputs, |answers| ENGINE.promotion(answers, &request))
+    with_answers(set, outputs, |answers| {
+        method.expect("a method")(answers, &request, old_primary)
+    })
 }
 
-fn promotion(outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
+fn promotion(outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion<SwitchoverDetails> {
     promotion_for_workload(&on_volumes(), outputs, from, to)
 }
 
@@ -110,7 +116,7 @@ fn changed(pod: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
         .collect()
 }
 
-fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
+fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&'static str, &str)> {
     promotion
         .objections
         .iter()
@@ -363,7 +369,7 @@ fn a_cluster_replica_replaces_its_own_master() {
         "the new master, and the old one as its replica"
     );
     assert!(
-        planned.redirect == Redirect::ByFailoverManager
+        planned.details.redirect == Redirect::ByFailoverManager
             && planned.before.is_empty()
             && planned.after.is_empty()
     );
@@ -423,7 +429,7 @@ fn on_volumes() -> Workload {
 }
 
 /// The failover from redis-0 to redis-1.
-fn failover_in(workload: &Workload, outputs: &[ProbeOutput]) -> Promotion {
+fn failover_in(workload: &Workload, outputs: &[ProbeOutput]) -> Promotion<FailoverDetails> {
     failover(workload, outputs, "redis-0", "redis-1")
 }
 
@@ -439,11 +445,18 @@ fn failed_primary(pod: &str) -> FailedPrimary {
     }
 }
 
-fn failover(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
+fn failover(
+    workload: &Workload,
+    outputs: &[ProbeOutput],
+    from: &str,
+    to: &str,
+) -> Promotion<FailoverDetails> {
     plan_promotion(
         workload,
         outputs,
-        (from, OldPrimary::Failed(failed_primary(from))),
+        from,
+        METHODS.failover,
+        &failed_primary(from),
         to,
     )
 }
@@ -511,10 +524,10 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
         ]
     );
     assert_eq!(
-        planned.loss.expect("a failover").bytes,
+        planned.details.unreplicated.loss.expect("a failover").bytes,
         Known::unknown("the last replication offset of redis-0 is unknown")
     );
-    let rejoin = planned.rejoin.expect("a helper");
+    let rejoin = helper_task(planned.details.rejoin);
     assert_eq!(
         crate::engines::argv(&rejoin.operation).unwrap()[5..],
         ["/data/redis.conf", "redis-1.redis", "6379"]
@@ -527,7 +540,6 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
             .collect::<Vec<_>>(),
         ["redis-0 replicates from redis-1"]
     );
-    assert!(planned.demote_on_return.is_none());
 }
 
 #[test]
@@ -553,8 +565,9 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
     ] {
         let planned = failover_in(workload, &outputs);
         assert_eq!(objections(&planned), []);
-        assert!(planned.rejoin.is_none());
-        let demote = planned.demote_on_return.expect("a step");
+        let Some(Rejoin::DemoteOnReturn(demote)) = planned.details.rejoin else {
+            panic!("no step")
+        };
         assert_eq!(
             demote.effect.to_string(),
             "make redis-0 replicate from redis-1 as soon as it responds"
@@ -787,13 +800,9 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
         ["restore replica-priority 100 on node-1"]
     );
     assert_eq!(
-        planned
-            .rejoins_when
-            .map(|check| check.to_string())
-            .as_deref(),
+        awaited_rejoin(&planned).as_deref(),
         Some("node-0 replicates from node-1")
     );
-    assert!(planned.demote_on_return.is_none() && planned.rejoin.is_none());
     assert_eq!(
         codes(&masterless(
             "node-2",
@@ -894,10 +903,10 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     };
     let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(argv[4..], ["server", "FORCE"]);
-    let returns = planned.rejoins_when.map(|check| check.to_string());
+    let returns = awaited_rejoin(&planned);
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
     assert!(
-        planned.redirect == Redirect::ByFailoverManager
+        planned.details.redirect == Redirect::ByFailoverManager
             && planned.before.is_empty()
             && planned.after.is_empty()
     );
@@ -928,7 +937,11 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
 }
 
 /// The repair around redis-0.
-fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrimary>) -> Promotion {
+fn repair(
+    outputs: &[ProbeOutput],
+    replicas: &[&str],
+    fenced: Option<&FailedPrimary>,
+) -> Promotion<RepairDetails> {
     let primary = member_server("redis-0");
     let replicas = replicas.iter().copied().map(member_server).collect();
     let request = RepairRequest {
@@ -960,7 +973,7 @@ fn a_repair_rejoins_a_fenced_master_with_or_without_other_replicas() {
             Some(&failed_primary("redis-2")),
         );
         assert_eq!(
-            crate::engines::argv(&planned.rejoin.expect("a helper").operation).unwrap()[5..],
+            crate::engines::argv(&helper_task(planned.details.rejoin).operation).unwrap()[5..],
             ["/data/redis.conf", "redis-0.redis", "6379"]
         );
     }
@@ -995,4 +1008,12 @@ fn a_replica_of_the_previous_master_is_attached_only_if_the_new_one_has_its_data
             "{previous_id}, {first_own_offset}"
         );
     }
+}
+
+/// The check that the failover manager has made the failed master a replica.
+fn awaited_rejoin(promotion: &Promotion<FailoverDetails>) -> Option<String> {
+    let Some(Rejoin::ByFailoverManager(check)) = &promotion.details.rejoin else {
+        return None;
+    };
+    Some(check.to_string())
 }

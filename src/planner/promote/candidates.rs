@@ -1,0 +1,215 @@
+//! The members that could replace the primary, each with the reasons against it.
+
+use super::{Method, Promote, checks, refusal, transfer};
+use crate::analyze::facts::{PodState, Row};
+use crate::model::{
+    Code, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity, SyncState,
+};
+use crate::phrase::{bytes, kubectl, text};
+use crate::planner::{Refusal, Situation};
+
+/// A replica, and whether it can be promoted.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// Its row in `status`.
+    pub row: Row,
+    /// The reasons against it.
+    pub objections: Vec<Objection>,
+}
+
+impl Candidate {
+    /// Whether it can be promoted.
+    pub fn is_eligible(&self) -> bool {
+        self.objections.is_empty()
+    }
+}
+
+/// Returns all replicas, the best candidate first.
+///
+/// # Errors
+/// If no member of this database can be promoted now.
+pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
+    check_replaceable(situation, request)?;
+
+    let mut found = Vec::new();
+    for row in followers(situation) {
+        let objections = request
+            .overrides
+            .remaining(objections(situation, &row.pod, request));
+        found.push(Candidate {
+            row: row.clone(),
+            objections,
+        });
+    }
+    found.sort_by_key(|candidate| (!candidate.is_eligible(), rank(&candidate.row)));
+    Ok(found)
+}
+
+fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {
+    let method = match Method::for_candidate(situation, to, request) {
+        Ok(method) => method,
+        Err(objection) => return vec![objection],
+    };
+    // The candidate may belong to another shard than the expected primary.
+    if let Some(objection) = checks::check_expected(situation, method.old_primary(), request) {
+        return vec![objection];
+    }
+    method.own_objections(situation, request)
+}
+
+/// Refuses once, instead of once for each candidate, if the primary cannot be replaced at all.
+pub(super) fn check_replaceable(
+    situation: &Situation<'_>,
+    request: &Promote,
+) -> Result<(), Refusal> {
+    let mut objections = checks::check_statefulsets(situation);
+    if transfer::applies(situation) {
+        match transfer::find_leader(situation, request) {
+            Ok(leader) => {
+                objections.extend(checks::check_expected(situation, Some(&leader), request))
+            }
+            Err(objection) => objections.push(objection),
+        }
+    } else {
+        objections.extend(checks::check_roles(situation, request));
+    }
+
+    let remaining = request.overrides.remaining(objections);
+    if !remaining.is_empty() {
+        return Err(refusal(situation, None, request, remaining));
+    }
+    Ok(())
+}
+
+/// The replicas of a primary, or the members that follow an elected leader.
+pub(super) fn followers<'s>(situation: &'s Situation<'_>) -> Vec<&'s Row> {
+    let follows = |row: &&Row| {
+        if !transfer::applies(situation) {
+            return row.role == Known::Value(Role::Replica);
+        }
+        let leads = situation
+            .topology
+            .leaders()
+            .any(|leader| leader.pod == row.pod);
+        row.wanted && !leads && matches!(row.role, Known::Value(Role::Replica | Role::Peer))
+    };
+    situation.database.rows.iter().filter(follows).collect()
+}
+
+/// Sorts synchronous replicas first, then by lag.
+pub(super) fn rank(row: &Row) -> (bool, u64, u32) {
+    let is_synchronous = matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum));
+    let lag_bytes = row.lag.as_ref().and_then(|lag| lag.bytes.value());
+    (
+        !is_synchronous,
+        lag_bytes.copied().unwrap_or(u64::MAX),
+        row.ordinal,
+    )
+}
+
+pub(super) fn row_of<'s>(situation: &'s Situation<'_>, member: &PodName) -> Option<&'s Row> {
+    situation
+        .database
+        .rows
+        .iter()
+        .find(|row| row.pod == *member)
+}
+
+/// Why a database has no candidate at all.
+pub fn no_replica(situation: &Situation<'_>) -> Objection {
+    if situation
+        .topology
+        .members_without_pod
+        .value()
+        .is_none_or(Vec::is_empty)
+    {
+        return Rule::NoReplica.permanent("the database has no replica");
+    }
+    let name = &situation.workload.meta.name;
+    let annotate = kubectl(
+        "annotate statefulset {} OTHER -n {} --overwrite kubectl-stateful.io/database={}",
+        &[name, situation.namespace(), name],
+    );
+    Rule::NoReplica
+        .permanent("no replica of the primary is known to be a pod of this database")
+        .hint(text!(
+            "if one runs in another StatefulSet, join the two: {}",
+            annotate
+        ))
+}
+
+pub(super) fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
+    let reason = match row_of(situation, name).map(|row| &row.role) {
+        None => format!("the StatefulSet has no pod {name}"),
+        Some(Known::Value(role)) => format!("{name} has the role {}", role.word()),
+        Some(Known::Unknown(why)) => format!("role of {name} unknown ({why})"),
+    };
+    Rule::NoReplica.permanent(reason)
+}
+
+/// The candidate must be ready, unless only a primary can be.
+pub(super) fn check_ready(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
+    if let Some(PodState::NotReady(why)) = row_of(situation, to).map(|row| &row.state)
+        && !situation.pod(to).is_some_and(Pod::awaits_promotion)
+    {
+        return Some(not_ready(to, why));
+    }
+    check_running(situation, to)
+}
+
+/// Like [`check_ready`], for a candidate that may fail its readiness probe only because it has no
+/// primary to replicate from.
+pub(super) fn check_running(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
+    let why = match row_of(situation, to).map(|row| &row.state) {
+        Some(PodState::Ready | PodState::NotReady(_)) => return None,
+        Some(PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why)) => why,
+        Some(PodState::Terminating) => "terminating",
+        Some(PodState::Missing) | None => "pod not found",
+    };
+    Some(not_ready(to, why))
+}
+
+fn not_ready(to: &PodName, why: &str) -> Objection {
+    Rule::NotReady
+        .transient(format!("{to} is not ready: {why}"))
+        .limit("Services only send clients to ready pods")
+}
+
+/// The lag matters in a switchover: writes pause until the candidate has caught up.
+pub(super) fn check_lag(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
+    let unknown = |why: &str| {
+        Rule::Lag
+            .unknown(format!("lag of {to} unknown ({why})"))
+            .limit("unknown counts as unsafe")
+    };
+    let Some(lag) = row_of(situation, to).and_then(|row| row.lag.as_ref()) else {
+        return Some(unknown("not reported"));
+    };
+    let limit = situation.max_lag_bytes;
+    match &lag.bytes {
+        Known::Value(lag) if *lag <= limit => None,
+        Known::Value(lag) => Some(
+            Rule::Lag
+                .transient(format!("{to} is {} behind the primary", bytes(*lag)))
+                .limit(format!(
+                    "at most {} (--max-lag): writes pause until it has caught up",
+                    bytes(limit)
+                ))
+                .hint("wait, or raise --max-lag"),
+        ),
+        Known::Unknown(why) => Some(unknown(why)),
+    }
+}
+
+/// A replica can be at the position of its primary, and still lack transactions.
+pub(super) fn check_complete(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
+    let finding = situation
+        .topology
+        .finding_about(to, Code::ReplicaIncomplete)?;
+    let kind = if finding.severity == Severity::Critical {
+        ObjectionKind::Permanent
+    } else {
+        ObjectionKind::Transient
+    };
+    Some(Rule::Incomplete.objection(kind, finding.message()))
+}

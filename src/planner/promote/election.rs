@@ -1,0 +1,113 @@
+//! A switchover under a failover manager that promotes a replica only while the primary is down.
+
+use super::clients::plan_routing;
+use super::parts::{PlanParts, ask_engine};
+use super::phases::{self, only_primaries};
+use super::{Planning, Promote, candidates, checks, fence, role_reset};
+use crate::engine::{ElectionDetails, MemberServer, PromotionRequest};
+use crate::model::{Objection, Rule};
+use crate::plan::{Goal, Outage, Phase, Plan, Step, Undo};
+use crate::planner::{Situation, pooler};
+
+/// Whether such a failover manager runs in this database.
+pub(super) fn is_needed(situation: &Situation<'_>) -> bool {
+    situation.with_answers(situation.engine.promotion_methods().needs_election)
+}
+
+/// See [`Method::Election`](super::Method::Election).
+pub struct Election {
+    primary: MemberServer,
+    pub(super) parts: PlanParts<ElectionDetails>,
+}
+
+impl Election {
+    pub(super) fn new(
+        situation: &Situation<'_>,
+        primary: MemberServer,
+        members: PromotionRequest<'_>,
+    ) -> Self {
+        let from = primary.name();
+        let method = situation.engine.promotion_methods().election;
+        let promotion = ask_engine(situation, method, &members, &primary);
+        let mut clients = plan_routing(situation, situation.pod(&from), &members.candidate);
+        clients.delegate_to_failover_manager();
+        Self {
+            primary,
+            parts: PlanParts::new(from, members, promotion, clients),
+        }
+    }
+
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let PlanParts { from, to, .. } = &self.parts;
+        let mut found = checks::check_roles(situation, request);
+        found.extend(candidates::check_ready(situation, to));
+        found.extend(candidates::check_lag(situation, to));
+        found.extend(self.parts.objections(situation));
+        found.extend(role_reset::check_roles_last(situation, [from, to]));
+        found
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let situation = planning.situation;
+        let PlanParts {
+            from,
+            to,
+            candidate,
+            promotion,
+            clients,
+            ..
+        } = &self.parts;
+        let details = &promotion.details;
+        let goal = Goal::Promote {
+            from: Some(from.clone()),
+            to: to.clone(),
+            failover: false,
+        };
+        let plan = self.parts.begin_plan(planning, goal)?;
+
+        // Make the manager prefer the candidate, and keep the primary from starting again.
+        let mut prepare = phases::rolling_back().with(promotion.before.clone());
+        prepare.steps.push(fence::fence_step(situation, from));
+
+        // Stop the primary, and wait for the election.
+        let stop = Step {
+            requires: details.may_stop.clone(),
+            undo: Undo::Impossible {
+                why: "the failover manager promotes another member".into(),
+            },
+            ..fence::delete_pod(situation, &self.primary.pod)
+        };
+        let mut pause = Phase::of([stop]);
+        pause.outage = Some(Outage::Down);
+        pause.steps.extend(promotion.promote.clone());
+        let risk = format!(
+            "the failover manager may be promoting another member, and {from} would start as a \
+             primary"
+        );
+        pause.undo.risks.push((Rule::NotPromoted, risk));
+        pause.undo.requires.push(only_primaries([from]));
+
+        // Let the old primary start before writes are awaited: Pgpool-II may accept no client while
+        // a backend that it considers up has no address.
+        pause.steps.push(fence::set_fence(
+            from,
+            &situation.bound_volumes(from),
+            false,
+        ));
+        pause.steps.extend(details.await_writes.clone());
+
+        // Wait until all members follow the new primary.
+        let mut attach = Phase::of(promotion.after.clone());
+        attach.steps.extend(clients.steps.clone());
+        attach.steps.extend(details.await_rejoin.clone());
+        attach.steps.extend(clients.write_test(planning, candidate));
+
+        let plan = phases::keeping_source(plan.with_phases([prepare, pause, attach]));
+        let plan = pooler::around_switchover(situation, from, plan);
+        Ok(phases::rechecking(plan, to))
+    }
+}

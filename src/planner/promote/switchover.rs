@@ -1,0 +1,177 @@
+//! A switchover in which the primary and a replica change roles, and clients are redirected.
+
+use super::clients::plan_routing;
+use super::old_primary::record_safe_restart;
+use super::parts::{PlanParts, ask_engine};
+use super::phases::{self, Promoted, only_primaries};
+use super::{Planning, Promote, candidates, checks, role_reset};
+use crate::engine::{MemberServer, PromotionRequest, Redirect, SwitchoverDetails};
+use crate::model::Objection;
+use crate::plan::{Check, Effect, Goal, Outage, Phase, Plan, RolesHave, SafeTo};
+use crate::planner::{Situation, pooler};
+
+/// See [`Method::Switchover`](super::Method::Switchover).
+pub struct Switchover {
+    pub(super) parts: PlanParts<SwitchoverDetails>,
+}
+
+impl Switchover {
+    pub(super) fn new(
+        situation: &Situation<'_>,
+        primary: &MemberServer,
+        members: PromotionRequest<'_>,
+    ) -> Self {
+        let from = primary.name();
+        let method = situation.engine.promotion_methods().switchover;
+        let promotion = ask_engine(situation, method, &members, primary);
+        let mut clients = plan_routing(situation, situation.pod(&from), &members.candidate);
+        if promotion.details.redirect == Redirect::ByFailoverManager {
+            clients.delegate_to_failover_manager();
+        }
+        Self {
+            parts: PlanParts::new(from, members, promotion, clients),
+        }
+    }
+
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let PlanParts { from, to, .. } = &self.parts;
+        let mut found = checks::check_roles(situation, request);
+        found.extend(candidates::check_ready(situation, to));
+        found.extend(candidates::check_lag(situation, to));
+        found.extend(self.parts.objections(situation));
+        found.extend(role_reset::check_roles_last(situation, [from, to]));
+        found
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let situation = planning.situation;
+        let PlanParts {
+            from,
+            to,
+            candidate,
+            promotion,
+            clients,
+            ..
+        } = &self.parts;
+        let details = &promotion.details;
+        let goal = Goal::Promote {
+            from: Some(from.clone()),
+            to: to.clone(),
+            failover: false,
+        };
+        let plan = self.parts.begin_plan(planning, goal)?;
+
+        // Some engines can hand the role back themselves. Their plans have no point of no return.
+        let is_final = phases::has_point_of_no_return(&promotion.promote);
+        let (early_redirect, late_redirect) = phases::split_redirect(clients, details.redirect);
+        let has_fence =
+            !promotion.fence.is_empty() || early_redirect.len() + promotion.promote.len() > 1;
+
+        // Prepare, while the old primary accepts writes. Until the candidate is asked to take over,
+        // a run that stops gives the writes back to the old primary.
+        let mut unpromoted = phases::rolling_back();
+        if is_final {
+            let roles_known = RolesHave::NoUnknownExcept(vec![from.clone(), to.clone()]);
+            unpromoted
+                .holds_after_absence
+                .push(Check::Roles(roles_known));
+        }
+        unpromoted
+            .holds_after_absence
+            .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
+        let mut phases = vec![
+            unpromoted
+                .with(promotion.before.clone())
+                .holding([only_primaries([from])]),
+        ];
+
+        // Fence the old primary. Writes pause from here on.
+        let mut paused = unpromoted.holding([only_primaries([from, to])]);
+        paused.outage = Some(Outage::Down);
+        let fence = paused.with(promotion.fence.clone());
+
+        // Redirect the clients early if the engine allows it: kube-proxy then applies the change
+        // during the promotion.
+        paused.is_batch = details.in_one_batch;
+        let mut redirect_early = paused.with(early_redirect);
+        if is_final {
+            redirect_early.undo =
+                phases::redirect_undo(situation, &redirect_early.steps, from, candidate);
+        }
+
+        // Promote the candidate. An undo cancels the promotion first, to learn if it is too late.
+        let mut promote = paused.with(promotion.promote.clone());
+        promote.undo.is_first = true;
+        let promoted = if is_final {
+            Promoted::new(to, [from], &promotion.promote)
+        } else {
+            Promoted::reversibly(from, to, &promotion.promote)
+        };
+
+        // Redirect the clients now, if that has not been done. Writes resume after this.
+        let mut redirect_late = promoted.redirecting(late_redirect);
+        redirect_late.is_batch = details.in_one_batch;
+        redirect_late.outage = Some(Outage::Down);
+
+        let mut pause = vec![fence, redirect_early, promote, redirect_late];
+        pause.retain(|phase| !phase.steps.is_empty());
+        if is_final
+            && has_fence
+            && !self.fences_and_promotes_at_once()
+            && let Some(first) = pause.first_mut()
+        {
+            // Before the first step of the pause, only somebody else can have promoted the
+            // candidate. So that step gets a stricter check.
+            let step = first.steps.remove(0);
+            phases.push(Phase {
+                holds: vec![only_primaries([from])],
+                ..first.with([step])
+            });
+        }
+        phases.extend(pause);
+
+        // Attach the other members. Commits wait until enough synchronous ones are back.
+        let steps_until_commits = details.steps_until_commits.min(promotion.after.len());
+        let (synchronous, others) = promotion.after.split_at(steps_until_commits);
+        phases.push(Phase {
+            outage: Some(Outage::CommitsWait),
+            ..promoted.phase(synchronous.to_vec())
+        });
+        phases.push(promoted.phase(others.to_vec()));
+        phases::await_failover_manager(&mut phases, clients);
+
+        // Confirm the route, and record the restart for the next switchover.
+        phases.push(promoted.redirecting(clients.repeated_steps()));
+        let mut last_steps = Vec::from_iter(clients.write_test(planning, candidate));
+        if details.records_safe_restart {
+            last_steps.push(record_safe_restart(situation, from, planning.now));
+        }
+        phases.push(promoted.phase(last_steps));
+
+        // A failover manager keeps a single primary, but does not know of a fence.
+        let roles = Check::Roles(RolesHave::NoPrimaryExcept {
+            pods: vec![from.clone()],
+            unless_managed: !has_fence,
+        });
+        phases::guard_undo(&mut phases, from, to, is_final.then_some(roles));
+
+        let plan = phases::keeping_source(plan.with_phases(phases));
+        let plan = pooler::around_switchover(situation, from, plan);
+        Ok(phases::rechecking(plan, to))
+    }
+
+    /// Whether one effect stops the old primary and promotes the candidate.
+    fn fences_and_promotes_at_once(&self) -> bool {
+        let promotion = &self.parts.promotion;
+        promotion.fence.is_empty()
+            && promotion.details.in_one_batch
+            && promotion
+                .promote
+                .iter()
+                .any(|step| matches!(step.effect, Effect::Coordinate { .. }))
+    }
+}
