@@ -65,21 +65,21 @@ impl Checker<'_> {
             objections.iter().find(|one| !one.can_be_overridden()),
             objections.first(),
         ) {
-            (Some(Objection { measured, hint, .. }), _) => {
-                let hint = hint
+            (Some(Objection { reason, fix, .. }), _) => {
+                let fix = fix
                     .as_ref()
-                    .map(|hint| text!("; {}", hint))
+                    .map(|fix| text!("; {}", fix))
                     .unwrap_or_default();
                 Verdict::Withheld(text!(
-                    "`{}` refuses that now: {measured}{}",
+                    "`{}` refuses that now: {reason}{}",
                     proposal.name(),
-                    hint
+                    fix
                 ))
             }
             (None, Some(first)) => Verdict::Withheld(text!(
                 "`{}` refuses that without an override: {}",
                 proposal.name(),
-                first.measured
+                first.reason
             )),
             (None, None) => Verdict::Safe,
         }

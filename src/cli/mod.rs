@@ -15,7 +15,7 @@ use crate::commands::complete;
 use crate::commands::completion::{PROGRAM, VARIABLE};
 use crate::commands::namespace_args::NamespaceArgs;
 use crate::commands::records::{self, Records};
-use crate::commands::{Command, Context};
+use crate::commands::{Context, PluginCommand};
 use crate::failure::{Failure, FailureKind};
 use crate::model::Namespace;
 use crate::phrase::Flags;
@@ -58,7 +58,7 @@ pub struct Cli {
 #[derive(Debug, clap::Subcommand)]
 enum Subcommand {
     #[command(flatten)]
-    Command(Box<Command>),
+    Command(Box<PluginCommand>),
     /// Print the flags that all commands have
     Options,
 }

@@ -30,7 +30,7 @@ pub use api::RequestMode;
 pub(crate) use api::{Api, MANAGER};
 pub use connect::{ConnectArgs, Prompts, parse_duration};
 pub use error::ClusterError;
-pub(crate) use exec::Command;
+pub(crate) use exec::ExecRequest;
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;

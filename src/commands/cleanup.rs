@@ -105,7 +105,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
                 Some(
                     Rule::Diverged
                         .permanent(format!("{pod} has resynced, and {why}"))
-                        .hint("only if the running members have all data"),
+                        .fix("only if the running members have all data"),
                 )
             });
 

@@ -555,9 +555,9 @@ fn objections_of(failure: Failure, flags: &Flags) -> Vec<Objection> {
     }
     let objection =
         Rule::Condition.permanent(failure.cause.unwrap_or(failure.message).render(flags));
-    let objection = objection.limit("each run of a drain must be able to start");
+    let objection = objection.requirement("each run of a drain must be able to start");
     match failure.hints.into_iter().next() {
-        Some(hint) => vec![objection.hint(hint)],
+        Some(hint) => vec![objection.fix(hint)],
         None => vec![objection],
     }
 }

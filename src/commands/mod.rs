@@ -66,7 +66,7 @@ impl AllowArgs {
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub enum PluginCommand {
     /// Show the members, what is wrong, and what to type
     #[command(aliases = ["list", "get", "describe"])]
     Status(status::Args),
@@ -105,7 +105,7 @@ pub enum Command {
     Completion(completion::Args),
 }
 
-impl Command {
+impl PluginCommand {
     /// Runs the command.
     ///
     /// # Errors

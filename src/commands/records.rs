@@ -116,7 +116,7 @@ fn failed(so_far: Summary, failure: &Failure, flags: &Flags) -> Summary {
     let reason = |objection: &Objection| Reason {
         check: objection.rule,
         text: objection.full_reason().render(flags),
-        fix: objection.hint.as_ref().map(|hint| hint.render(flags)),
+        fix: objection.fix.as_ref().map(|hint| hint.render(flags)),
         allow: objection.rule.allow().map(|word| word.to_string()),
     };
     Summary {

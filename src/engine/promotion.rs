@@ -266,9 +266,9 @@ impl FailedPrimary {
             "it may have data that the candidate does not have, and cannot replicate from it";
         Rule::Diverged
             .permanent(format!("{name} {evidence}"))
-            .limit(rule)
+            .requirement(rule)
             .about(name.into())
-            .hint(format!("leave {name} out, and rebuild it afterwards"))
+            .fix(format!("leave {name} out, and rebuild it afterwards"))
     }
 
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the
@@ -278,8 +278,8 @@ impl FailedPrimary {
         let objection = |rule: String| {
             Rule::PrimaryResponds
                 .transient(format!("{replica} still reports a connection to {pod}"))
-                .limit(rule)
-                .hint(format!(
+                .requirement(rule)
+                .fix(format!(
                     "wait for {timeout} (60 s by default); if the connection persists, {pod} is \
                      still running"
                 ))
@@ -451,13 +451,13 @@ impl RepairRequest<'_> {
             return None;
         }
         let host = host.unwrap_or("an unknown server");
-        let measured = format!(
+        let reason = format!(
             "{} replicates from {host}, which is not a member",
             member.pod.name
         );
         let objection = Rule::Upstream
-            .permanent(measured)
-            .limit("that server may be the primary, with newer data");
+            .permanent(reason)
+            .requirement("that server may be the primary, with newer data");
         let meta = &self.workload.meta;
         Some(
             match host
@@ -469,7 +469,7 @@ impl RepairRequest<'_> {
                     let replicas = ordinal
                         .saturating_sub(self.workload.first_ordinal)
                         .saturating_add(1);
-                    objection.hint(text!(
+                    objection.fix(text!(
                         "bring it back: {}",
                         kubectl(
                             "scale statefulset {} --replicas {} -n {}",
@@ -478,7 +478,7 @@ impl RepairRequest<'_> {
                     ))
                 }
                 None => objection
-                    .hint("an address may be that of a member's former pod")
+                    .fix("an address may be that of a member's former pod")
                     .under(Rule::UpstreamUnknown),
             },
         )

@@ -93,9 +93,9 @@ impl<Details: Default> Promotion<Details> {
         requirement: impl Into<String>,
         fix: Option<&str>,
     ) -> Self {
-        let mut objection = Rule::Unsupported.permanent(reason).limit(requirement);
+        let mut objection = Rule::Unsupported.permanent(reason).requirement(requirement);
         if let Some(fix) = fix {
-            objection = objection.hint(fix);
+            objection = objection.fix(fix);
         }
         Self::refused(vec![objection])
     }

@@ -56,10 +56,10 @@ impl Rebuild {
     pub(crate) fn by_template(risk: &str) -> Self {
         let objection = Rule::NewCluster
             .permanent(format!("an empty member {risk}"))
-            .limit("it must join the others");
+            .requirement("it must join the others");
         Self::refused(
             objection
-                .hint("check what the template does for this ordinal")
+                .fix("check what the template does for this ordinal")
                 .under(Rule::SelfJoin),
         )
     }

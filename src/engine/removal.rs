@@ -59,11 +59,11 @@ pub struct RemovalRequest<'a> {
 impl RemovalRequest<'_> {
     /// Refuses the removal because the member's state in the cluster is unknown.
     pub fn refuse_unknown(&self, why: &str, rule: &str) -> Removal {
-        let measured = format!(
+        let reason = format!(
             "the state of {} in the cluster is unknown ({why})",
             self.name
         );
-        Removal::refused(vec![Rule::NotRead.unknown(measured).limit(rule)])
+        Removal::refused(vec![Rule::NotRead.unknown(reason).requirement(rule)])
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
@@ -222,7 +222,7 @@ pub(crate) fn require_removed(
         "a member must be removed from its cluster before its pod is deleted",
     );
     let member = answers.topology.member(name);
-    let (kind, measured) = match member.map_or_else(
+    let (kind, reason) = match member.map_or_else(
         || Known::unknown("pod not found"),
         |one| one.is_removed.clone(),
     ) {
@@ -238,24 +238,24 @@ pub(crate) fn require_removed(
     };
     Removal::refused(vec![
         Rule::StillMember
-            .objection(kind, measured)
-            .limit(rule)
-            .hint(hint),
+            .objection(kind, reason)
+            .requirement(rule)
+            .fix(hint),
     ])
 }
 
 /// The reason why a member cannot start with empty volumes.
-pub(crate) fn no_resync(measured: impl Into<String>) -> Objection {
-    Rule::Resync.permanent(measured)
+pub(crate) fn no_resync(reason: impl Into<String>) -> Objection {
+    Rule::Resync.permanent(reason)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.
 pub(crate) fn other_cluster(name: &PodName) -> Objection {
-    let measured = format!(
+    let reason = format!(
         "{name} is not in the cluster of the remaining members, but serves data of its own"
     );
     let rule = "its data would be lost: no other member has it";
-    Rule::CopyKept.permanent(measured).limit(rule)
+    Rule::CopyKept.permanent(reason).requirement(rule)
 }
 
 /// The reason not to remove a replica, or a member that is down, from which others replicate;
@@ -292,18 +292,18 @@ pub(crate) fn check_no_followers(
     if followers.is_empty() {
         return None;
     }
-    let measured = format!("{name} has replicas: {}", followers.join(", "));
-    Some(Rule::Cascade.permanent(measured).hint(hint))
+    let reason = format!("{name} has replicas: {}", followers.join(", "));
+    Some(Rule::Cascade.permanent(reason).fix(hint))
 }
 
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its
 /// database.
 pub(crate) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
-        let measured = format!("no pod of {} would remain", request.workload.display());
+        let reason = format!("no pod of {} would remain", request.workload.display());
         let rule =
             "a member is removed from its cluster by commands in another pod of its database";
-        Rule::PrimaryKept.permanent(measured).limit(rule).hint(
+        Rule::PrimaryKept.permanent(reason).requirement(rule).fix(
             "remove the member from its cluster manually, then scale to zero with `kubectl scale`",
         )
     })
@@ -314,8 +314,8 @@ pub(crate) fn one_per_run() -> Objection {
     let rule = "where the data of a member goes depends on the removal before";
     Rule::Unsupported
         .permanent("several members with data would be removed in one run")
-        .limit(rule)
-        .hint("remove one at a time, with --by 1")
+        .requirement(rule)
+        .fix("remove one at a time, with --by 1")
 }
 
 /// Converts the member's blockers that `applies` accepts into objections. Measured blockers are
@@ -329,7 +329,7 @@ pub(crate) fn current_objections<'a>(
     super::blockers(answers.topology, &request.name)
         .into_iter()
         .filter(applies)
-        .map(move |one| for_good(one).limit(rule))
+        .map(move |one| for_good(one).requirement(rule))
 }
 
 /// The verdict of a single condition.
@@ -380,11 +380,11 @@ impl Removal {
     pub fn unknown(title: &str) -> Self {
         let objection = Rule::NoDrain
             .permanent(format!("it is unknown how to remove a member from {title}"))
-            .limit(
+            .requirement(
                 "a member must be removed from its cluster before its pod is deleted, or quorum \
                  and data can be lost",
             )
-            .hint(
+            .fix(
                 "override this only if its members have neither votes nor data that the others \
                  need",
             );

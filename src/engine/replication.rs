@@ -144,7 +144,7 @@ impl<'a, S: Replication> Failover<'a, S> {
     ) -> Result<Self, Objection> {
         let read = |member| {
             responding(probed_pods, member)
-                .map_err(|objection| objection.limit("all remaining members must respond"))
+                .map_err(|objection| objection.requirement("all remaining members must respond"))
         };
         let (_, candidate) = read(&request.candidate)?;
         let siblings = request
@@ -193,23 +193,23 @@ impl<'a, S: Replication> Failover<'a, S> {
 }
 
 /// Refuses the candidate of a failover, because its sibling `other` has more data.
-pub(crate) fn not_most_advanced(other: &str, measured: String) -> Objection {
+pub(crate) fn not_most_advanced(other: &str, reason: String) -> Objection {
     Rule::Lag
-        .permanent(measured)
-        .limit("the most advanced replica must be promoted")
-        .hint(format!("use --to {other}"))
+        .permanent(reason)
+        .requirement("the most advanced replica must be promoted")
+        .fix(format!("use --to {other}"))
 }
 
 /// Refuses a candidate that the other members could not find again after its restart.
 pub(crate) fn check_dns_name(candidate: &MemberServer) -> Option<Objection> {
     candidate.host.is_none().then(|| {
-        let measured = format!(
+        let reason = format!(
             "{} has no DNS name in the governing Service",
             candidate.pod.name
         );
         Rule::Clients
-            .permanent(measured)
-            .limit("the other members need a stable DNS name to connect to it")
+            .permanent(reason)
+            .requirement("the other members need a stable DNS name to connect to it")
     })
 }
 

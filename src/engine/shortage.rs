@@ -119,11 +119,11 @@ pub(crate) fn check_remaining_voters(
         .filter(|copy| copy.state == CopyState::InSync)
         .count();
     let degraded = || {
-        let measured = format!(
+        let reason = format!(
             "only {up} of the {} that would remain are known to be up",
             count(total, voters.noun)
         );
-        Rule::Tolerance.transient(measured)
+        Rule::Tolerance.transient(reason)
     };
     let is_degraded = total >= SAFE_SIZE && up <= total / 2 + 1;
     quorum_loss
@@ -149,7 +149,7 @@ pub(crate) fn check_quorum(
     Some(
         describe(voters, &voters.shortage(is_stopped)?, "")
             .under(Rule::QuorumKept)
-            .limit(rule),
+            .requirement(rule),
     )
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn quorum_at_risk(remaining: usize, noun: &str) -> Option<Objection> 
     (0 < remaining && remaining < SAFE_SIZE).then(|| {
         Rule::Tolerance
             .permanent(format!("{} would remain", count(remaining, noun)))
-            .limit(format!(
+            .requirement(format!(
                 "at least {SAFE_SIZE} {noun}s must remain to survive the loss of one"
             ))
     })

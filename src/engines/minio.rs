@@ -88,8 +88,8 @@ pub(super) const ENGINE: Engine = Engine {
 fn fixed_pool() -> Objection {
     let objection = Rule::Unsupported
         .permanent("a server pool of MinIO cannot grow")
-        .limit("its size is fixed");
-    objection.hint("add another server pool instead")
+        .requirement("its size is fixed");
+    objection.fix("add another server pool instead")
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {

@@ -266,7 +266,7 @@ fn transfer(
         .followed_by(&command("-- {} login", &[&program]));
         Rule::NotQueried
             .permanent(format!("{pod} has no token with sudo on sys/step-down"))
-            .hint(text!("log in there: {}", login))
+            .fix(text!("log in there: {}", login))
     })?;
     Ok(Transfer {
         summary: "no data loss; requests fail for about two seconds",

@@ -17,7 +17,7 @@ use super::effects::{
 };
 use super::evictions::Eviction;
 use super::target::{ExecutionTarget, SendError, send_sequentially};
-use crate::cluster::{Cluster, ClusterError, Command, RequestMode, Scope};
+use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{
     AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot,
@@ -472,10 +472,10 @@ impl<'a> LiveCluster<'a> {
         pod: &str,
         container: &'c ContainerName,
         operation: &'c Operation,
-    ) -> Result<Command<'c>, SendError> {
+    ) -> Result<ExecRequest<'c>, SendError> {
         let namespace = &self.plan.workload.namespace;
         let argv = self.argv(operation).await?;
-        Ok(Command {
+        Ok(ExecRequest {
             namespace,
             pod: pod.into(),
             container,
@@ -563,7 +563,7 @@ impl<'a> LiveCluster<'a> {
     /// output.
     async fn exec_mutating(
         &self,
-        command: &Command<'_>,
+        command: &ExecRequest<'_>,
         line: Option<&str>,
     ) -> Result<String, SendError> {
         command_output(
@@ -576,7 +576,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Pipes the output of one command into another one. It may be a secret, so it is only held in
     /// memory.
-    async fn pipe(&self, from: &Process, into: &Command<'_>) -> Result<(), SendError> {
+    async fn pipe(&self, from: &Process, into: &ExecRequest<'_>) -> Result<(), SendError> {
         let text = self
             .run(&from.pod, &from.container, &from.operation)
             .await?;
@@ -602,7 +602,7 @@ impl<'a> LiveCluster<'a> {
             (HelperState::Succeeded | HelperState::Failed(_), Some(_)) => return Ok(()),
         };
 
-        let save = Command {
+        let save = ExecRequest {
             namespace: &self.plan.workload.namespace,
             pod: PodName(helper.name.clone()),
             container: &helper.container,

@@ -468,7 +468,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             .roles_checked
             .is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
         if is_due && let Some(phase) = self.plan.phase_of(index) {
-            phase.holds_after_absence.clone()
+            phase.holds_after_resume.clone()
         } else {
             Vec::new()
         }

@@ -50,7 +50,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
-                        objection.measured
+                        objection.reason
                     }
                     Verdict::Fails(_) => return Ok(Applied::No),
                 },
@@ -118,7 +118,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                         why: objection.to_text(),
                     });
                 }
-                Verdict::Fails(objection) => wait.set_reason(objection.measured, objection.measure),
+                Verdict::Fails(objection) => wait.set_reason(objection.reason, objection.measure),
             }
 
             if can_defer_probes
@@ -149,7 +149,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let observed = self.observe(wait, check.required_reads()).await?;
             let Ok(Verdict::Fails(Objection {
                 kind: ObjectionKind::Transient,
-                measured: why,
+                reason: why,
                 ..
             })) = observed.map(|snapshot| self.judge(check, &snapshot))
             else {

@@ -34,16 +34,16 @@ pub struct Objection {
     pub about: Option<PodName>,
     /// The reason with the measured values.
     #[serde(rename = "why")]
-    pub measured: String,
+    pub reason: String,
     /// The end of the reason, where that may have a command. It follows a colon.
     #[serde(skip)]
     pub detail: Option<Text>,
     /// What the rule demands in this case.
     #[serde(skip)]
-    pub limit: String,
+    pub requirement: String,
     /// How to resolve it.
     #[serde(skip)]
-    pub hint: Option<Text>,
+    pub fix: Option<Text>,
     /// The command to run next.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub next: Option<Box<Command>>,
@@ -62,29 +62,29 @@ pub struct Measure {
 
 impl Rule {
     /// States that it is violated.
-    pub fn objection(self, kind: ObjectionKind, measured: impl Into<String>) -> Objection {
-        let (measured, limit) = (measured.into(), self.text().to_owned());
+    pub fn objection(self, kind: ObjectionKind, reason: impl Into<String>) -> Objection {
+        let (reason, requirement) = (reason.into(), self.text().to_owned());
         Objection {
             rule: self,
             kind,
             about: None,
-            measured,
-            limit,
+            reason,
+            requirement,
             detail: None,
-            hint: None,
+            fix: None,
             next: None,
             measure: None,
         }
     }
 
     /// See [`ObjectionKind::Permanent`].
-    pub fn permanent(self, measured: impl Into<String>) -> Objection {
-        self.objection(ObjectionKind::Permanent, measured)
+    pub fn permanent(self, reason: impl Into<String>) -> Objection {
+        self.objection(ObjectionKind::Permanent, reason)
     }
 
     /// See [`ObjectionKind::Transient`].
-    pub fn transient(self, measured: impl Into<String>) -> Objection {
-        self.objection(ObjectionKind::Transient, measured)
+    pub fn transient(self, reason: impl Into<String>) -> Objection {
+        self.objection(ObjectionKind::Transient, reason)
     }
 
     /// See [`ObjectionKind::Unknown`].
@@ -95,7 +95,7 @@ impl Rule {
     /// A transient objection if the state was measured, else an unknown one.
     pub fn for_now(self, state: Known<String>) -> Objection {
         match state {
-            Known::Value(measured) => self.transient(measured),
+            Known::Value(reason) => self.transient(reason),
             Known::Unknown(why) => self.unknown(why),
         }
     }
@@ -103,16 +103,16 @@ impl Rule {
 
 impl Objection {
     /// States the rule for this case.
-    pub fn limit(self, limit: impl Into<String>) -> Self {
+    pub fn requirement(self, requirement: impl Into<String>) -> Self {
         Self {
-            limit: limit.into(),
+            requirement: requirement.into(),
             ..self
         }
     }
 
-    pub fn hint(self, hint: impl Into<Text>) -> Self {
+    pub fn fix(self, fix: impl Into<Text>) -> Self {
         Self {
-            hint: Some(hint.into()),
+            fix: Some(fix.into()),
             ..self
         }
     }
@@ -127,8 +127,8 @@ impl Objection {
     /// What was measured, with the detail.
     pub fn full_reason(&self) -> Text {
         match &self.detail {
-            Some(detail) => text!("{}: {}", self.measured, detail),
-            None => self.measured.to_text(),
+            Some(detail) => text!("{}: {}", self.reason, detail),
+            None => self.reason.to_text(),
         }
     }
 
@@ -173,7 +173,7 @@ impl Objection {
 impl ToText for Objection {
     fn to_text(&self) -> Text {
         if self.is_lasting() && self.rule != Rule::Condition {
-            text!("{} ({})", self.full_reason(), self.limit)
+            text!("{} ({})", self.full_reason(), self.requirement)
         } else {
             self.full_reason()
         }
@@ -247,7 +247,8 @@ pub struct Accepted {
     pub rule: Rule,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<PodName>,
-    pub measured: String,
+    #[serde(rename = "measured")] // the key in stored journals and in `-o json`
+    pub reason: String,
 }
 
 impl fmt::Display for Accepted {
@@ -257,7 +258,7 @@ impl fmt::Display for Accepted {
             .allow()
             .map(|word| format!(" by --allow {word}"))
             .unwrap_or_default();
-        write!(f, "overridden{word}: {}", self.measured)
+        write!(f, "overridden{word}: {}", self.reason)
     }
 }
 
@@ -266,14 +267,14 @@ impl From<Objection> for Accepted {
         Objection {
             rule,
             about,
-            measured,
+            reason,
             ..
         }: Objection,
     ) -> Self {
         Self {
             rule,
             about,
-            measured,
+            reason,
         }
     }
 }

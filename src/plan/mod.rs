@@ -331,7 +331,7 @@ pub struct Confirmation {
 /// A former primary that does not run after a promotion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AbsentMember {
+pub struct DownMember {
     pub pod: PodName,
     /// The node that is down or cordoned, if that is the reason.
     pub node: Option<NodeName>,
@@ -405,7 +405,8 @@ pub struct Plan {
     pub unreachable: Vec<PodName>,
     /// The former primaries that it does not let rejoin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub absent: Vec<AbsentMember>,
+    #[serde(rename = "absent")] // the key in stored journals and in `-o json`
+    pub left_down: Vec<DownMember>,
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
@@ -509,7 +510,7 @@ impl Plan {
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            absent: Vec::new(),
+            left_down: Vec::new(),
             part_of: None,
             ..self.clone()
         }

@@ -23,7 +23,8 @@ pub struct Phase {
     /// response from every member, so running them before each step would let a failed member
     /// prolong an outage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub holds_after_absence: Vec<Check>,
+    #[serde(rename = "holdsAfterAbsence")] // the key in stored journals and in `-o json`
+    pub holds_after_resume: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
     pub outage: Option<Outage>,
     /// Whether the steps are checked in advance, journaled together, and sent without checks in

@@ -196,8 +196,8 @@ fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objec
         Rule::Condition.permanent(format!("{member} is down while {other} is cordoned"));
     Some(
         objection
-            .limit("the database cannot do without both nodes")
-            .hint(text!("when {other} is back: {}", command)),
+            .requirement("the database cannot do without both nodes")
+            .fix(text!("when {other} is back: {}", command)),
     )
 }
 
@@ -260,14 +260,14 @@ fn switchover(
         // The others elect a new leader by themselves.
         Err(_) if !has_replicas || request.overrides.allows(Rule::Primary) => Ok(None),
         Err(mut objections) => {
-            let measured = format!(
+            let reason = format!(
                 "{} is the primary, and a switchover is refused for the reasons above",
                 row.pod
             );
             objections.push(
                 Rule::Primary
-                    .permanent(measured)
-                    .limit("without one, there are no writes while it is down"),
+                    .permanent(reason)
+                    .requirement("without one, there are no writes while it is down"),
             );
             Err(objections)
         }
@@ -343,13 +343,13 @@ fn check_departure(
     let pod = &row.pod;
     match way {
         Way::Stopped if request.for_good => {
-            let measured = format!("{pod} is down, and its volume is on {node}");
+            let reason = format!("{pod} is down, and its volume is on {node}");
             let hint = text!("{} shows how to start it", situation.command("status", ""));
             vec![
                 Rule::NotReady
-                    .permanent(measured)
-                    .limit("a volume is copied while its member runs")
-                    .hint(hint),
+                    .permanent(reason)
+                    .requirement("a volume is copied while its member runs")
+                    .fix(hint),
             ]
         }
         Way::Stopped | Way::Migrate => Vec::new(),
@@ -358,8 +358,8 @@ fn check_departure(
             let objection = Rule::Node.permanent(format!("node/{node} is NotReady"));
             vec![
                 objection
-                    .limit("only its kubelet can stop a member cleanly")
-                    .hint(hint),
+                    .requirement("only its kubelet can stop a member cleanly")
+                    .fix(hint),
             ]
         }
         Way::Stop | Way::Move => {
@@ -404,11 +404,11 @@ fn check_eviction(
             .iter()
             .all(|objection| objection.rule != Rule::Primary)
     {
-        let measured = format!("{} is the primary, and no other node can run it", row.pod);
+        let reason = format!("{} is the primary, and no other node can run it", row.pod);
         found.push(
             Rule::Primary
-                .permanent(measured)
-                .limit("there are no writes until its node is back"),
+                .permanent(reason)
+                .requirement("there are no writes until its node is back"),
         );
     }
     found
@@ -464,18 +464,18 @@ fn check_together(
         migrate_command(situation, &row.pod)
     );
     let together = |objection: Objection| {
-        let measured = format!(
+        let reason = format!(
             "{} would be down together with {}: {}",
             row.pod,
             list(stopped),
-            objection.measured
+            objection.reason
         );
         Objection {
-            measured,
+            reason,
             about: None,
             ..objection
         }
-        .hint(&hint)
+        .fix(&hint)
     };
     shortages.chain(of_pdbs).map(together).collect()
 }
@@ -617,11 +617,11 @@ pub(super) fn recheck(
     }
 
     if is_primary(situation, row) && state != PlannedState::Primary {
-        let measured = format!("{} has become the primary", row.pod);
+        let reason = format!("{} has become the primary", row.pod);
         found.push(
             Rule::PrimaryKept
-                .permanent(measured)
-                .limit("the plan is for a replica"),
+                .permanent(reason)
+                .requirement("the plan is for a replica"),
         );
     }
     plan.overrides().remaining(found)

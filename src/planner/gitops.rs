@@ -53,16 +53,16 @@ pub(super) fn helm_release(service: &Service) -> Option<&String> {
 /// Refuses a switchover that makes a Service differ from its chart. A failover cannot wait for the
 /// chart.
 pub(super) fn check_helm(service: &Service) -> Option<Objection> {
-    let measured = format!(
+    let reason = format!(
         "service/{} belongs to the Helm release {}",
         service.meta.name,
         helm_release(service)?
     );
     let rule = format!("with another selector than in the chart, {HELM_UPGRADE}");
-    let objection = Rule::Gitops.permanent(measured).limit(rule);
+    let objection = Rule::Gitops.permanent(reason).requirement(rule);
     Some(
         objection
-            .hint("select the new primary in the chart, or switch back, before the next upgrade"),
+            .fix("select the new primary in the chart, or switch back, before the next upgrade"),
     )
 }
 
@@ -70,15 +70,15 @@ pub(super) fn check_helm(service: &Service) -> Option<Objection> {
 /// primary again.
 pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
     let owner = gitops_owner(&service.meta, "/Service")?;
-    let measured = format!(
+    let reason = format!(
         "service/{} is managed by {} ({})",
         service.meta.name, owner.title, owner.by
     );
     let objection = Rule::Gitops
-        .permanent(measured)
-        .limit("a reverted Service would send clients to the old primary");
+        .permanent(reason)
+        .requirement("a reverted Service would send clients to the old primary");
     let source = owner.instead.unwrap_or_else(|| "its source".to_owned());
-    Some(objection.hint(format!(
+    Some(objection.fix(format!(
         "set the new primary in {source} at the same time, or suspend its synchronization"
     )))
 }
@@ -93,7 +93,7 @@ mod tests {
         "db-rw".clone_into(&mut service.meta.name);
         let message_and_hint = |service: &Service| {
             check_service_owner(service)
-                .map(|objection| (objection.measured, objection.hint.unwrap_or_default()))
+                .map(|objection| (objection.reason, objection.fix.unwrap_or_default()))
         };
         assert_eq!(message_and_hint(&service), None);
         let id = "argocd.argoproj.io/tracking-id";

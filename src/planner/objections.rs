@@ -26,8 +26,8 @@ pub(super) fn check_required_reads(situation: &Situation<'_>) -> Vec<Objection> 
 /// Refuses if an autoscaler scales the StatefulSet; `rule` is the rule that this violates.
 pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Autoscalers) {
-        let measured = format!("autoscalers are unknown ({})", gap.why);
-        return vec![Rule::Autoscaler.unknown(measured).limit(rule)];
+        let reason = format!("autoscalers are unknown ({})", gap.why);
+        return vec![Rule::Autoscaler.unknown(reason).requirement(rule)];
     }
 
     let found = situation
@@ -45,8 +45,8 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
             };
             Rule::Autoscaler
                 .permanent(finding.message())
-                .limit(rule)
-                .hint(text!(
+                .requirement(rule)
+                .fix(text!(
                     "pause it first: {}",
                     finding.next.as_ref().map_or_else(edit, Command::line)
                 ))
@@ -55,7 +55,7 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
 }
 
 pub(super) fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
-    let (kind, measured) = match &situation.database.head.rollout {
+    let (kind, reason) = match &situation.database.head.rollout {
         Rollout::Complete => return check_partition(situation),
         Rollout::InProgress { updated } => (
             ObjectionKind::Transient,
@@ -78,8 +78,8 @@ pub(super) fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
     };
     Some(
         Rule::Rollout
-            .objection(kind, measured)
-            .hint("finish the rollout first"),
+            .objection(kind, reason)
+            .fix("finish the rollout first"),
     )
 }
 
@@ -92,8 +92,8 @@ fn check_partition(situation: &Situation<'_>) -> Option<Objection> {
     Some(
         Rule::Rollout
             .permanent(format!("partition {partition} is set"))
-            .limit("the partition must be 0")
-            .hint("set it to 0 first"),
+            .requirement("the partition must be 0")
+            .fix("set it to 0 first"),
     )
 }
 
@@ -107,9 +107,9 @@ pub(super) fn node_off_confirmation(node: &str) -> Confirmation {
 
 /// Refuses because the node was not confirmed to be off, and there is no prompt.
 pub(super) fn node_off_unconfirmed(node: &str, pod: &str, rule: &str) -> Objection {
-    let measured = format!("node/{node} is NotReady: it is unknown whether {pod} still runs there");
+    let reason = format!("node/{node} is NotReady: it is unknown whether {pod} still runs there");
     Rule::NodeOff
-        .unknown(measured)
-        .limit(rule)
-        .hint("power it off, and confirm this with --allow node-off")
+        .unknown(reason)
+        .requirement(rule)
+        .fix("power it off, and confirm this with --allow node-off")
 }

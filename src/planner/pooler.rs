@@ -55,14 +55,14 @@ pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Opti
     let pooler = find(situation)
         .into_iter()
         .find(|pooler| pooler.pools.iter().any(is_fixed))?;
-    let measured = format!(
+    let reason = format!(
         "PgBouncer in {} connects to {primary} by its name",
         pooler.pod.meta.name
     );
     Some(
         Rule::Clients
-            .permanent(measured)
-            .hint("set its host to a Service that selects the primary"),
+            .permanent(reason)
+            .fix("set its host to a Service that selects the primary"),
     )
 }
 

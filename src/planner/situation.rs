@@ -130,7 +130,7 @@ impl<'a> Situation<'a> {
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            absent: Vec::new(),
+            left_down: Vec::new(),
             part_of: None,
             claims: self
                 .snapshot
@@ -271,7 +271,7 @@ impl<'a> Situation<'a> {
             members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
         objections
             .find(|objection| objection.kind == ObjectionKind::Transient)
-            .map(|objection| objection.measured)
+            .map(|objection| objection.reason)
     }
 
     /// Whether all members are ready.

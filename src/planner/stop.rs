@@ -140,7 +140,7 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
         rule if concerns_new_pod(rule) => Rule::RoleReset.text(),
         _ => NEEDS_OTHERS,
     };
-    let hint = match objection.rule {
+    let fix = match objection.rule {
         Rule::Clusters => Some(text!(
             "if a new template has split a member off: save its writes, run {}, and delete only \
              its pod",
@@ -155,14 +155,14 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
         Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
         _ => None,
     };
-    let measured = format!("{}: {}", row.pod, objection.measured);
+    let reason = format!("{}: {}", row.pod, objection.reason);
     Objection {
-        measured,
+        reason,
         about: None,
-        hint,
+        fix,
         ..objection
     }
-    .limit(limit)
+    .requirement(limit)
 }
 
 /// Further objections to stopping a primary, for which the column SAFE shows only its role.
@@ -177,8 +177,8 @@ fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         .find(|objection| objection.is_about(&row.pod) && objection.rule == Rule::Backup);
     let manager = situation.other_manager().map(|objection| {
         Rule::Replaced
-            .objection(objection.kind, objection.measured)
-            .hint("make them promote another member first")
+            .objection(objection.kind, objection.reason)
+            .fix("make them promote another member first")
     });
     backup
         .map(|objection| for_refusal(row, objection.clone()))
@@ -202,7 +202,7 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
     let objection = match finding {
         Some(finding) => Rule::EmptyPrimary
             .permanent(finding.message())
-            .limit(finding.why.without_flags()),
+            .requirement(finding.why.without_flags()),
         // The settings of a running server do not show which file its next start reads.
         None if matches!(role, Some(Role::Primary | Role::Peer)) => {
             check_restart(situation, member)?
@@ -211,14 +211,14 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
     };
     let hint = "make sure that the configuration of its next start loads the saved data, or switch \
                 over to a replica";
-    Some(objection.hint(hint))
+    Some(objection.fix(hint))
 }
 
 /// A member that is down could not save its latest data.
 pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let risk =
         situation.with_answers(|answers| (situation.engine.restart.risk)(answers, member))?;
-    Some(Rule::EmptyPrimary.permanent(risk).hint(text!(
+    Some(Rule::EmptyPrimary.permanent(risk).fix(text!(
         "run a failover first: {}",
         situation.command("promote", " --failover")
     )))

@@ -112,7 +112,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         ..plan
     }
     .with_phases([Phase {
-        holds_after_absence: Vec::from_iter(roles_known),
+        holds_after_resume: Vec::from_iter(roles_known),
         ..Phase::of(steps)
     }])
 }
@@ -296,7 +296,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
     }
     match super::checks::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
-        Verdict::Fails(Objection { measured: why, .. }) => Some(why),
+        Verdict::Fails(Objection { reason: why, .. }) => Some(why),
     }
 }
 
@@ -421,7 +421,7 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
 
     let why = run.irreversible_reason()?;
     let past = format!("run {} is past its point of no return", run.plan.id);
-    let refuse = |measured: String| Rule::Irreversible.permanent(measured);
+    let refuse = |reason: String| Rule::Irreversible.permanent(reason);
     // Text from a journal is never a hint.
     Some(
         if let Goal::Promote {
@@ -440,9 +440,9 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
             } else {
                 ""
             };
-            refuse(past).hint(text!("{when}switch back with {}", command))
+            refuse(past).fix(text!("{when}switch back with {}", command))
         } else if let (Goal::Exchange { primary, .. }, true) = (&run.plan.goal, has_way_back) {
-            refuse(past).hint(format!(
+            refuse(past).fix(format!(
                 "to start {primary} with its old volumes, without what it has written since, pass \
                  --volume old"
             ))
@@ -457,13 +457,13 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
                 "stateful promote {} --to {} -n {}",
                 &[&set.name, candidate, &set.namespace],
             );
-            refuse(past).hint(text!("{} exchanges the volumes again", command))
+            refuse(past).fix(text!("{} exchanges the volumes again", command))
         } else {
-            let hint = can_return.then(|| {
+            let fix = can_return.then(|| {
                 "to start it with its older data on its old node, pass --volume old".into()
             });
             Objection {
-                hint,
+                fix,
                 ..refuse(past).detail(why)
             }
         },
@@ -482,7 +482,7 @@ pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
         } else {
             "to discard the newer data of the replicas"
         };
-        objections.push(rule.permanent(why).hint(condition));
+        objections.push(rule.permanent(why).fix(condition));
     }
 
     // The notes then list the steps that cannot be undone, and there are no others.

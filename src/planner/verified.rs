@@ -63,11 +63,11 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
 
 /// The reason against an operation that was never tested with an engine.
 pub fn unverified_objection(engine: &Engine) -> Objection {
-    let measured = format!(
+    let reason = format!(
         "this operation was never tested on a real cluster of {}",
         engine.title
     );
-    Rule::Unverified.permanent(measured).hint(
+    Rule::Unverified.permanent(reason).fix(
         "review the plan with `--unverified --dry-run`, try it on a test cluster, then pass \
          --unverified",
     )
@@ -114,7 +114,7 @@ mod tests {
                     );
                     assert!(
                         refusal.objections[0]
-                            .hint
+                            .fix
                             .as_ref()
                             .is_some_and(|hint| hint.contains("--unverified"))
                     );

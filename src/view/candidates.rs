@@ -131,5 +131,5 @@ fn eligibility(candidate: &Candidate) -> Cell {
 }
 
 fn measured(objection: &Objection) -> &str {
-    &objection.measured
+    &objection.reason
 }

@@ -290,7 +290,7 @@ mod tests {
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
-            absent: Vec::new(),
+            left_down: Vec::new(),
             part_of: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).into()).collect(),

@@ -165,7 +165,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
                 from: Some(from), ..
             },
             Part::Before,
-        ) if plan.absent.iter().any(|one| one.is_fenced) => {
+        ) if plan.left_down.iter().any(|one| one.is_fenced) => {
             format!("fence {from}, keep its volumes, and prepare the promotion")
         }
         // Otherwise these steps also discard data of the old primary.
@@ -174,7 +174,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
                 from: Some(_), to, ..
             },
             Part::After,
-        ) if !plan.absent.is_empty() => {
+        ) if !plan.left_down.is_empty() => {
             format!("let the remaining members follow {to}, and finish")
         }
         _ => return None,

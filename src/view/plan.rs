@@ -8,7 +8,7 @@ use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
 use crate::model::{Command, Request};
 use crate::phrase::{self, Text, ToText, text};
-use crate::plan::{AbsentMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
+use crate::plan::{DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -176,12 +176,12 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
 /// Writes the ways back for each former primary that is down after a promotion.
 pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
     let (mut out, set) = (String::new(), &plan.workload);
-    for AbsentMember {
+    for DownMember {
         pod,
         node,
         is_cordoned,
         is_fenced,
-    } in &plan.absent
+    } in &plan.left_down
     {
         let state = if *is_fenced {
             "is fenced, and its volume is kept"

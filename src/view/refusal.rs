@@ -15,15 +15,15 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
             .map(|word| format!("override with --allow {word}"));
         let reason = objection.full_reason().render(&screen.flags);
         let fix = objection
-            .hint
+            .fix
             .as_ref()
             .map(|hint| hint.render(&screen.flags));
         let lines = [
             ("  reason    ", Some(&reason)),
-            ("  rule      ", Some(&objection.limit)),
+            ("  rule      ", Some(&objection.requirement)),
             ("  fix       ", fix.as_ref()),
             (
-                if objection.hint.is_some() {
+                if objection.fix.is_some() {
                     "  or        "
                 } else {
                     "  to force  "

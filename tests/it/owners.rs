@@ -84,7 +84,7 @@ fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
                     .unwrap_or_default();
                 format!(
                     "{}{allow}",
-                    one.hint.clone().unwrap_or_default().without_flags()
+                    one.fix.clone().unwrap_or_default().without_flags()
                 )
             });
             format!("refused; {}", hints.collect::<Vec<_>>().join("; "))
@@ -236,11 +236,17 @@ fn operators_without_statefulsets_are_reported_with_their_command() {
     ];
     let pg = "CloudNativePG runs pg without a StatefulSet: `kubectl cnpg status pg -n shop`";
     let events = "Strimzi runs events without a StatefulSet: `kubectl get kafka events -n shop`";
-    assert_eq!(pods_only_operator_hints(&pods, None), [pg, events]);
+    let hints = |name| -> Vec<String> {
+        pods_only_operator_hints(&pods, name)
+            .iter()
+            .map(Text::without_flags)
+            .collect()
+    };
+    assert_eq!(hints(None), [pg, events]);
     let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
     assert_eq!(
-        message,
+        message.without_flags(),
         format!("statefulset/pg not found in namespace shop; {pg}")
     );
-    assert_eq!(pods_only_operator_hints(&pods, Some("db")), [] as [&str; 0]);
+    assert_eq!(hints(Some("db")), [] as [&str; 0]);
 }

@@ -568,7 +568,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
         .unwrap_err();
     assert!(
         refusal.objections[0]
-            .measured
+            .reason
             .starts_with("db-1 was promoted"),
         "{refusal:?}"
     );

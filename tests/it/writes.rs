@@ -43,7 +43,7 @@ fn plan() -> Plan {
         cleanup_notes: Vec::new(),
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
-        absent: Vec::new(),
+        left_down: Vec::new(),
         part_of: None,
         claims: Vec::new(),
         phases: Vec::new(),

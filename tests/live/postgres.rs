@@ -149,14 +149,14 @@ fn paused_replay_is_reported_as_lag(namespace: &Namespace) {
     );
 
     let lag = namespace.until("db", "the same lag as PostgreSQL sees", |report| {
-        let measured = namespace.sql(
+        let reason = namespace.sql(
             "db-0",
             "SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), replay_lsn)::bigint FROM \
              pg_stat_replication WHERE application_name = 'db-1'",
         );
-        let measured: u64 = measured.trim().parse().expect("bytes");
+        let reason: u64 = reason.trim().parse().expect("bytes");
         lag_bytes(row(report, "db-1"))
-            .is_some_and(|lag| lag > 16 << 20 && measured.abs_diff(lag) < 1 << 16)
+            .is_some_and(|lag| lag > 16 << 20 && reason.abs_diff(lag) < 1 << 16)
     });
     proves(format!(
         "PostgreSQL itself measures the lag of db-1: {}",

@@ -448,7 +448,7 @@ fn a_failover_is_refused_if_the_primary_may_have_been_scaled_away() {
 #[test]
 fn a_failover_is_refused_while_a_restarted_standby_may_have_more_wal_than_it_reports() {
     let scene = failover_with_sibling(|state| {
-        (state["receive_lsn"], state["replay_idle"]) = (Value::Null, json!(false))
+        (state["receive_lsn"], state["replay_idle"]) = (Value::Null, json!(false));
     });
     let refused = dry_run(&scene, &["--failover"]).expect_exit(4);
     assert!(
@@ -624,7 +624,7 @@ fn a_write_is_tested_through_the_service_that_the_plan_redirects() {
 #[test]
 fn a_failover_refuses_a_limit_of_the_lag_and_has_a_plan_without_it() {
     let scene = postgres();
-    scene.exec(|_, call| crate::promotions::postgres_answer(call, &[0]));
+    scene.exec(|_, call| postgres_answer(call, &[0]));
     let refusal = dry_run(&scene, &["--failover", "--max-lag", "16Mi"]).expect_exit(4);
     assert!(refusal.contains("omit --max-lag"), "{refusal:?}");
     dry_run(&scene, &["--failover"]).expect_exit(0);

@@ -25,7 +25,7 @@ fn drained_node_is_decommissioned_before_removal() {
         cluster.change(
             "statefulsets/ca",
             json!({"spec": {"ordinals": {"start": 1}}}),
-        )
+        );
     });
     for pod in ["ca-1", "ca-2"] {
         scene.patch(

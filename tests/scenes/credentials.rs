@@ -46,9 +46,9 @@ fn assert_unexamined_and_unsafe(scene: &Scene) {
 fn three(image: &str) -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| {
-        ["node-2", "node-3"]
-            .into_iter()
-            .for_each(|node| cluster.make_node(node))
+        for node in ["node-2", "node-3"] {
+            cluster.make_node(node);
+        }
     });
     scene.add_stateful_set("db", image, 3);
     scene.add(

@@ -73,7 +73,7 @@ fn a_failover_can_leave_out_a_standby_that_has_diverged() {
             1 => state["wal_file"] = json!("000000090000000000000005"),
             2 => {
                 (state["receive_lsn"], state["replay_lsn"]) =
-                    (json!("0/9000000"), json!("0/9000000"))
+                    (json!("0/9000000"), json!("0/9000000"));
             }
             _ => {}
         }

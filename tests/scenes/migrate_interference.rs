@@ -71,7 +71,7 @@ impl Interference {
                 }
             }
             Self::DeleteCopyPod(side) => {
-                cluster.remove(&format!("pods/kubectl-stateful-{MEMBER}-{side}"))
+                cluster.remove(&format!("pods/kubectl-stateful-{MEMBER}-{side}"));
             }
             Self::PowerOff(node) => {
                 cluster.set_power(node, false);
@@ -198,10 +198,9 @@ impl Case {
             .suggestion()
             .is_some_and(|command| command != ["undo", "db", "--yes"]);
         self.scene.cluster(|cluster| {
-            NODES
-                .iter()
-                .take(1 + usize::from(needs_target))
-                .for_each(|node| boot(cluster, node))
+            for node in NODES.iter().take(1 + usize::from(needs_target)) {
+                boot(cluster, node);
+            }
         });
         let Some(command) = self.suggestion() else {
             return;

@@ -109,7 +109,7 @@ fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
         cluster.change(
             "poddisruptionbudgets/db",
             json!({"spec": {"maxUnavailable": 0}}),
-        )
+        );
     });
     let spec = json!({
         "selector": scene.object("statefulsets/db")["spec"]["selector"],

@@ -13,9 +13,9 @@ use crate::scene::Scene;
 pub(crate) fn on_three_nodes(manifest: &str) -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| {
-        ["node-2", "node-3"]
-            .into_iter()
-            .for_each(|node| cluster.make_node(node))
+        for node in ["node-2", "node-3"] {
+            cluster.make_node(node);
+        }
     });
     scene.add(
         "storageclasses",
@@ -197,7 +197,7 @@ fn standby_that_catches_up_confirms_no_commits() {
             server,
             "on",
             [("catchup", "potential"), ("streaming", "sync")],
-        )
+        );
     });
     assert!(refused.contains("db-1 is still catching up"), "{refused}");
 }
@@ -209,7 +209,7 @@ fn synchronous_standby_remains_although_the_probe_commits_locally() {
             server,
             "local",
             [("streaming", "async"), ("streaming", "sync")],
-        )
+        );
     });
     assert!(refused.contains("commits wait for 1"), "{refused}");
 }

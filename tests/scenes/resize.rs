@@ -358,7 +358,7 @@ fn each_refusal_names_the_way_out() {
             scene.patch(
                 "storageclasses/disk",
                 json!({"allowVolumeExpansion": false}),
-            )
+            );
         },
         "migrate q --size 20Gi",
     );
@@ -374,7 +374,7 @@ fn each_refusal_names_the_way_out() {
             scene.add(
                 "resourcequotas",
                 json!({"metadata": {"name": "disks"}, "status": quota}),
-            )
+            );
         },
         "need 30Gi more",
     );

@@ -217,7 +217,7 @@ fn with_change_after_first_eviction(
 fn a_template_that_changes_meanwhile_stops_the_restart() {
     let scene = three_members();
     let output = with_change_after_first_eviction(&scene, &RESTART, || {
-        change_image(&scene, "q", "busybox:2", "two")
+        change_image(&scene, "q", "busybox:2", "two");
     });
     assert!(output.contains("was changed to revision two"), "{output:?}");
     assert!(

@@ -160,7 +160,7 @@ fn a_service_that_has_led_to_the_primary_and_leads_to_a_replica_is_critical() {
         scene.add(
             "services",
             json!({"metadata": {"name": name}, "spec": {"selector": {POD_NAME: pod}}}),
-        )
+        );
     };
     add("reports", "redis-2");
     assert!(!codes(&scene.status("redis")).contains(&"writes-to-replica"));
@@ -295,7 +295,10 @@ fn the_suggested_size_makes_the_volume_of_a_candidate_large_enough() {
         json!({"spec": {"volumeClaimTemplates": templates}}),
     );
     let class = format!("storageclasses/{}", scene.names("storageclasses")[0]);
-    scene.patch(&class, json!({"allowVolumeExpansion": true, "parameters": {"expansion": "online"}}));
+    scene.patch(
+        &class,
+        json!({"allowVolumeExpansion": true, "parameters": {"expansion": "online"}}),
+    );
 
     let refusal = scene.run(&["promote", "db-1", "--dry-run"]).expect_exit(4);
     assert!(

@@ -50,7 +50,7 @@ fn etcd(state: &str, listed: u32, replicas: u32) -> (Scene, Arc<Mutex<Vec<Value>
     );
     scale(&scene, "etcd", replicas);
     scene.cluster(|cluster| {
-        cluster.helper_log = Some("newRaft abc [peers: [], term: 0, commit: 0]")
+        cluster.helper_log = Some("newRaft abc [peers: [], term: 0, commit: 0]");
     });
     let members = Arc::new(Mutex::new((0..listed).map(member).collect::<Vec<_>>()));
     let shared = Arc::clone(&members);
@@ -336,7 +336,7 @@ fn an_unknown_error_is_quoted_from_the_log_file_of_a_running_server() {
     let scene = postgres_without_slot();
     scale(&scene, "db", 3);
     scene.cluster(|cluster| {
-        cluster.log_file = "FATAL:  the moon is in the wrong phase\nLOG:  waiting\n"
+        cluster.log_file = "FATAL:  the moon is in the wrong phase\nLOG:  waiting\n";
     });
     let screen = scene.run(&["status", "db"]).expect_exit(0).stdout;
     assert!(

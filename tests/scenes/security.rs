@@ -289,7 +289,7 @@ fn a_journal_of_another_statefulset_cluster_or_version_is_refused_and_writes_no_
     ] {
         let scene = original.copy();
         forge(&scene, &json!({"wait": {"description": ""}}), |plan| {
-            *plan.pointer_mut(path).unwrap() = value
+            *plan.pointer_mut(path).unwrap() = value;
         });
         assert_not_resumed(&scene, why);
         let undo = scene.run(&["undo", "db"]).expect_exit(4);

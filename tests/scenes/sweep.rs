@@ -143,8 +143,8 @@ fn run_survives_every_fault_at_every_change() {
     let baseline = three_replicas();
     baseline.run(&SCALE_DOWN).expect_exit(0);
     for_each_change(&baseline, |change| {
-        Fault::ALL
-            .into_iter()
-            .for_each(|fault| run_with(change, fault, &baseline))
+        for fault in Fault::ALL {
+            run_with(change, fault, &baseline);
+        }
     });
 }

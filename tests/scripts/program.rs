@@ -178,7 +178,7 @@ impl StatefulSet {
                 .iter()
                 .find(|objection| objection.rule.code() == word);
             found
-                .map(|objection| objection.measured.clone())
+                .map(|objection| objection.reason.clone())
                 .ok_or_else(|| format!("{objections:?}"))
         })
     }

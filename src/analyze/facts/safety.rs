@@ -376,14 +376,14 @@ impl SafetyCheck<'_, '_> {
                 "only {remaining} of {desired} members would remain ready: no majority"
             ))));
         }
-        let measured = format!("cluster role unknown ({why})");
+        let reason = format!("cluster role unknown ({why})");
         found.push(if engines::is_generic(self.engine) {
-            Rule::RoleUnconfirmed.objection(Unknowable, measured)
+            Rule::RoleUnconfirmed.objection(Unknowable, reason)
         } else if self.topology.has_manual_roles() && self.topology.primaries().count() == 1 {
             // A replica that rejects the password of the probe may need a restart.
-            Rule::RoleUnconfirmed.unknown(measured)
+            Rule::RoleUnconfirmed.unknown(reason)
         } else {
-            Rule::RoleUnknown.unknown(measured)
+            Rule::RoleUnknown.unknown(reason)
         });
     }
 

@@ -105,6 +105,6 @@ fn why_none(rows: &[&Row]) -> String {
     });
     unknown.map_or_else(
         || NONE_SAFE.to_owned(),
-        |blocker| format!("unknown which pods are safe to stop: {}", blocker.measured),
+        |blocker| format!("unknown which pods are safe to stop: {}", blocker.reason),
     )
 }

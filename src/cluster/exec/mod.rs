@@ -82,7 +82,7 @@ impl ExecError {
 }
 
 /// A command, and where it runs.
-pub(crate) struct Command<'a> {
+pub(crate) struct ExecRequest<'a> {
     pub(crate) namespace: &'a Namespace,
     pub(crate) pod: PodName,
     pub(crate) container: &'a ContainerName,
@@ -91,7 +91,7 @@ pub(crate) struct Command<'a> {
     pub(crate) argv: Vec<String>,
 }
 
-impl<'a> Command<'a> {
+impl<'a> ExecRequest<'a> {
     pub(crate) fn probe(namespace: &'a Namespace, pod: &PodName, probe: &'a Probe) -> Self {
         Self {
             namespace,
@@ -175,7 +175,7 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Answer, Obstacle> {
         let _pending = self.pending.register(pod.to_string());
-        let command = Command::probe(namespace, pod, probe);
+        let command = ExecRequest::probe(namespace, pod, probe);
         let run = async {
             let running = self.start(&command, Some(timeout), false).await?;
             running
@@ -192,7 +192,7 @@ impl Cluster {
     /// or a failure after `timeout`.
     pub(crate) async fn exec_with_input(
         &self,
-        command: &Command<'_>,
+        command: &ExecRequest<'_>,
         text: &[u8],
         timeout: Duration,
     ) -> Answer {
@@ -212,7 +212,7 @@ impl Cluster {
     /// its standard input, if anything.
     pub(crate) async fn exec_change(
         &self,
-        command: &Command<'_>,
+        command: &ExecRequest<'_>,
         line: Option<&str>,
         timeout: Duration,
     ) -> Outcome {
@@ -236,7 +236,7 @@ impl Cluster {
     /// If the command cannot be started, or its result is unknown.
     pub(crate) async fn exec_streaming(
         &self,
-        command: &Command<'_>,
+        command: &ExecRequest<'_>,
         text: &[u8],
         on_line: impl FnMut(&str),
     ) -> Result<i32, String> {
@@ -257,8 +257,8 @@ impl Cluster {
     /// input. Returns the results of both.
     pub(crate) async fn exec_coordinated(
         &self,
-        waiting: &Command<'_>,
-        acting: &Command<'_>,
+        waiting: &ExecRequest<'_>,
+        acting: &ExecRequest<'_>,
         first: impl Future<Output = bool>,
         timeout: Duration,
     ) -> (Outcome, Outcome) {
@@ -300,7 +300,7 @@ impl Cluster {
     /// more than its own script.
     async fn start(
         &self,
-        command: &Command<'_>,
+        command: &ExecRequest<'_>,
         timeout: Option<Duration>,
         reads_stdin: bool,
     ) -> Result<RunningCommand, ExecError> {
@@ -328,12 +328,12 @@ impl Cluster {
     /// Starts `argv` in the container of a command.
     async fn attach(
         &self,
-        Command {
+        ExecRequest {
             namespace,
             pod,
             container,
             ..
-        }: &Command<'_>,
+        }: &ExecRequest<'_>,
         argv: &[String],
         has_input: bool,
     ) -> Result<AttachedProcess, ExecError> {

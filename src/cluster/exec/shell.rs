@@ -12,7 +12,7 @@ use futures_util::future::{LocalBoxFuture, try_join};
 use kube::api::AttachedProcess;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{Command, ExecError, exit_code, read_lines, seconds_in_container};
+use super::{ExecError, ExecRequest, exit_code, read_lines, seconds_in_container};
 use crate::cluster::{Cluster, Stopwatch};
 use crate::model::{Answer, Obstacle, Pod, Probe, Script, Uid};
 
@@ -124,7 +124,7 @@ impl Cluster {
                 .await;
         };
         let _pending = self.pending.register(pod.meta.name.clone());
-        let command = Command::probe(&pod.meta.namespace, &pod.name(), probe);
+        let command = ExecRequest::probe(&pod.meta.namespace, &pod.name(), probe);
         let run = async {
             // A shell ends with its container, which may run again by now.
             if let Some(shell) = self.idle_shells.take(&pod.meta.uid, probe)
@@ -165,7 +165,7 @@ impl Cluster {
         );
         let mut process = self
             .attach(
-                &Command::probe(&pod.meta.namespace, &pod.name(), probe),
+                &ExecRequest::probe(&pod.meta.namespace, &pod.name(), probe),
                 &argv,
                 true,
             )

@@ -130,7 +130,7 @@ async fn coordinate(
     };
     let namespace = "shop".into();
     let [waiting, acting] =
-        ["db-1", "db-0"].map(|pod| Command::probe(&namespace, &pod.into(), &probe));
+        ["db-1", "db-0"].map(|pod| ExecRequest::probe(&namespace, &pod.into(), &probe));
     let outcomes = cluster
         .exec_coordinated(&waiting, &acting, before, Duration::from_secs(10))
         .await;
@@ -201,7 +201,7 @@ async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
             argv: Script::argv(&"#".repeat(1 << 18), &[]),
         };
         let (namespace, pod) = ("shop".into(), "db-0".into());
-        let command = Command::probe(&namespace, &pod, &probe);
+        let command = ExecRequest::probe(&namespace, &pod, &probe);
         let (_open, outcome) = tokio::join!(
             serve,
             cluster.exec_change(&command, None, Duration::from_secs(20))

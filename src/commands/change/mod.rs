@@ -628,12 +628,12 @@ pub(super) fn accept(
     overrides.accept(objections).map_err(|mut remaining| {
         let objection = remaining.swap_remove(0);
         let reason = objection.full_reason();
-        let Objection { rule, hint, .. } = objection;
+        let Objection { rule, fix, .. } = objection;
         let force = rule
             .allow()
             .map(|word| text!("override with --allow {word}"));
         let failure = Failure::refused(reason);
-        match (hint, force) {
+        match (fix, force) {
             (Some(condition), Some(force)) => failure.hint(text!("{}, {}", condition, force)),
             (Some(condition), None) => failure.hint(condition),
             (None, Some(force)) => failure.hint(force),

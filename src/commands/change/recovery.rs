@@ -50,7 +50,7 @@ impl Change<'_> {
         if plan
             .phases
             .iter()
-            .any(|phase| !phase.holds_after_absence.is_empty())
+            .any(|phase| !phase.holds_after_resume.is_empty())
         {
             plan.accepted
                 .extend(overrides.accept([roles]).unwrap_or_default());
@@ -207,7 +207,7 @@ impl Change<'_> {
         Ok(find_writer(undo, &snapshot, primary).map(|why| {
             Rule::NotPromoted
                 .unknown(format!("{primary} could become a second primary: {why}"))
-                .hint("if that member was not promoted")
+                .fix("if that member was not promoted")
         }))
     }
 
@@ -520,7 +520,7 @@ impl Change<'_> {
             .await;
         match objections.as_deref() {
             Ok([]) => {}
-            Ok([Objection { measured: why, .. }, ..]) => {
+            Ok([Objection { reason: why, .. }, ..]) => {
                 self.context
                     .ui
                     .warn(&format!("the run is not undone automatically: {why}"));

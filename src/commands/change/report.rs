@@ -217,7 +217,7 @@ impl Change<'_> {
                     .any(|set| set.has_member(&pod.meta.name))
             };
             if snapshot.pods.iter().filter(is_member).all(Pod::is_ready)
-                || !plan.absent.is_empty()
+                || !plan.left_down.is_empty()
                 || Instant::now() >= deadline
             {
                 return Ok(snapshot);

@@ -138,7 +138,7 @@ impl Change<'_> {
 
             let first = refusal.objections.first();
             let reason = match first {
-                Some(first) => format!("waiting: {}", first.measured),
+                Some(first) => format!("waiting: {}", first.reason),
                 None => format!(
                     "waiting: {}",
                     cause(&refusal).render(self.context.ui.flags())

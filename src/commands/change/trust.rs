@@ -61,7 +61,7 @@ impl Change<'_> {
             return Ok(None);
         }
 
-        let measured = format!(
+        let reason = format!(
             "run {} was not recorded on this machine, and its journal refers to {}, which may not \
              belong to {}",
             run.plan.id,
@@ -69,8 +69,8 @@ impl Change<'_> {
             workload.display()
         );
         let objection = Rule::Journal
-            .permanent(measured)
-            .hint("if you know who started the run and that it is genuine");
+            .permanent(reason)
+            .fix("if you know who started the run and that it is genuine");
         Ok(Some(objection))
     }
 

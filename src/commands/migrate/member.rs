@@ -96,8 +96,8 @@ impl Member<'_> {
         };
         let objection = Rule::Unsupported
             .permanent(obstacle.to_string())
-            .limit("the helper pods that copy the data need a shell");
-        let objections = vec![objection.hint("name an image that has one: --helper-image busybox")];
+            .requirement("the helper pods that copy the data need a shell");
+        let objections = vec![objection.fix("name an image that has one: --helper-image busybox")];
         Err(self.change.refusal_failure(&Refusal {
             operation: format!("{}, migrate {}", situation.display(), self.pod),
             objections,

@@ -406,13 +406,12 @@ impl<'a> VotingGroup<'a> {
             || Known::unknown("pod not found"),
             |own| self.membership(own),
         );
-        if let (Known::Value(Membership::Listed(_)), Some(measured)) =
-            (&own, self.several_leaders())
+        if let (Known::Value(Membership::Listed(_)), Some(reason)) = (&own, self.several_leaders())
         {
             return vec![
                 Rule::Clusters
-                    .transient(measured)
-                    .limit("the members must be one cluster"),
+                    .transient(reason)
+                    .requirement("the members must be one cluster"),
             ];
         }
         match own {
@@ -420,8 +419,8 @@ impl<'a> VotingGroup<'a> {
             Known::Value(Membership::Listed(_) | Membership::Removed) => return Vec::new(),
             Known::Value(Membership::OtherCluster) => return vec![other_cluster(&request.name)],
             Known::Unknown(why) => {
-                let measured = format!("the vote of {} is unknown ({why})", request.name);
-                return vec![Rule::QuorumKept.unknown(measured)];
+                let reason = format!("the vote of {} is unknown ({why})", request.name);
+                return vec![Rule::QuorumKept.unknown(reason)];
             }
         }
         if self.count_remaining_voters(request) == 0 {
@@ -429,7 +428,7 @@ impl<'a> VotingGroup<'a> {
             return vec![
                 Rule::QuorumKept
                     .permanent("no voter would remain")
-                    .limit(rule),
+                    .requirement(rule),
             ];
         }
         last_pod(request).map_or_else(

@@ -43,7 +43,7 @@ impl VoterRemoval {
             let rule = "at least two servers must remain: a single one cannot remove the other";
             Rule::QuorumKept
                 .permanent(format!("{} would remain", count(left, "server")))
-                .limit(rule)
+                .requirement(rule)
         }));
         let member = group
             .report(&request.name)

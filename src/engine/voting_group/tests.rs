@@ -85,7 +85,7 @@ fn removal_objections(
     let found = voting_group(&pods, states, members).removal_objections(&request);
     found
         .into_iter()
-        .map(|one| (one.kind, one.measured))
+        .map(|one| (one.kind, one.reason))
         .collect()
 }
 

@@ -76,7 +76,7 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Never(
         "a Cassandra node with an empty volume joins as a new node, unless replace_address is set",
     ),
-    role_probes: &[nodetool::Command::Status.id()],
+    role_probes: &[nodetool::Query::Status.id()],
     operations: nodetool::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
     restart: Restart {

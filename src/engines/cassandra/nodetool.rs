@@ -32,7 +32,7 @@ const END: &str = "end";
 
 /// A nodetool command.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Command {
+pub(super) enum Query {
     /// The ring as the node sees it.
     Status,
     /// The node itself.
@@ -45,7 +45,7 @@ pub(super) enum Command {
     CompactionStats,
 }
 
-impl Command {
+impl Query {
     const ALL: [Self; 5] = [
         Self::Status,
         Self::Info,
@@ -97,19 +97,19 @@ pub(super) fn drain(server: &MemberServer) -> Step {
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
-    let probe = |command: Command| Probe {
+    let probe = |command: Query| Probe {
         id: command.id(),
         container: container.clone(),
         argv: probe_argv(SCRIPT, &[command.name()]),
     };
-    Command::ALL.map(probe).to_vec()
+    Query::ALL.map(probe).to_vec()
 }
 
 /// Returns the output of a command, if it is complete.
 pub(super) fn output_of<'a>(
     outputs: &[&'a ProbeOutput],
     pod: &Pod,
-    command: Command,
+    command: Query,
 ) -> Result<&'a str, String> {
     let text = answer::stdout_of(outputs, pod, command.id())?;
     if text.is_empty() {

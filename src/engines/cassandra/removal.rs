@@ -32,9 +32,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .value()
         .is_some_and(Netstats::is_drained)
     {
-        let measured = format!("{} is drained (nodetool drain)", request.name);
+        let reason = format!("{} is drained (nodetool drain)", request.name);
         let rule = "only a running node can be decommissioned";
-        let drained = Rule::Health.permanent(measured).limit(rule);
+        let drained = Rule::Health.permanent(reason).requirement(rule);
         let hint = text!(
             "restart it first: {}",
             kubectl(
@@ -42,7 +42,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
                 &[&request.name, &request.workload.meta.namespace]
             )
         );
-        return Removal::refused(vec![drained.hint(hint)]);
+        return Removal::refused(vec![drained.fix(hint)]);
     }
     if probed
         .details
@@ -63,7 +63,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     objections.extend(
         view.split
             .iter()
-            .map(|split| Rule::Clusters.transient(split).limit(rule)),
+            .map(|split| Rule::Clusters.transient(split).requirement(rule)),
     );
     objections.extend(check_seeds(probed, &probed_pods, request));
     let decommission = decommission_step(probed, request);
@@ -91,7 +91,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn unknown(why: &str) -> Objection {
     Rule::NotRead
         .unknown(why)
-        .limit("the state of the ring must be known")
+        .requirement("the state of the ring must be known")
 }
 
 fn decommission_step(probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Option<Step> {
@@ -143,11 +143,11 @@ fn objections(
         .map(|member| format!("{} ({})", member.node.address, member.state()))
         .collect();
     if !abnormal.is_empty() {
-        let measured = format!("nodes not up and normal: {}", few(&abnormal));
+        let reason = format!("nodes not up and normal: {}", few(&abnormal));
         found.push(
             Rule::NotRead
-                .transient(measured)
-                .limit("every other node must be up and normal (UN)"),
+                .transient(reason)
+                .requirement("every other node must be up and normal (UN)"),
         );
     }
     let descriptions = || {
@@ -162,7 +162,7 @@ fn objections(
                 found.push(
                     Rule::Health
                         .transient("the nodes have different schema versions")
-                        .limit("all nodes must have the same schema version"),
+                        .requirement("all nodes must have the same schema version"),
                 );
             }
             match (&description.keyspaces, view.member_of(probed)) {
@@ -227,8 +227,8 @@ fn check_replication_factor(
     (remaining < factor).then(|| {
         Rule::MinReplicas
             .permanent(format!("{} would remain", count(remaining, "node")))
-            .limit(format!("keyspace {name} has replication factor {factor}"))
-            .hint(format!(
+            .requirement(format!("keyspace {name} has replication factor {factor}"))
+            .fix(format!(
                 "lower its replication factor first (ALTER KEYSPACE {name}) and run a repair"
             ))
     })
@@ -246,13 +246,13 @@ fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Vec<O
             Known::Value(compactions) if compactions.cleanup_running => Some(
                 Rule::MembersChanging
                     .transient(format!("nodetool cleanup is running on {name}"))
-                    .limit(rule),
+                    .requirement(rule),
             ),
             Known::Value(_) => None,
             Known::Unknown(why) => Some(
                 Rule::MembersChanging
                     .unknown(format!("the compactions of {name} are unknown ({why})"))
-                    .limit(rule),
+                    .requirement(rule),
             ),
         }
     };
@@ -403,24 +403,24 @@ fn check_seeds(
     let mut found = Vec::new();
     if !dependent.is_empty() {
         let lists = agree(dependent.len(), "lists");
-        let measured = format!(
+        let reason = format!(
             "{} {lists} {} as the only seed",
             few(&dependent),
             probed.pod.meta.name
         );
         found.push(
             Rule::Settings
-                .permanent(measured)
-                .limit(SEED_REQUIREMENT)
-                .hint(
+                .permanent(reason)
+                .requirement(SEED_REQUIREMENT)
+                .fix(
                     "add a remaining node as a seed first (`seeds` in cassandra.yaml, \
                      CASSANDRA_SEEDS)",
                 ),
         );
     }
     if let Some((name, why)) = unknown.first() {
-        let measured = format!("the seeds of {name} are unknown ({why})");
-        found.push(Rule::Seeds.unknown(measured).limit(SEED_REQUIREMENT));
+        let reason = format!("the seeds of {name} are unknown ({why})");
+        found.push(Rule::Seeds.unknown(reason).requirement(SEED_REQUIREMENT));
     }
     found
 }

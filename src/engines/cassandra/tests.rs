@@ -640,7 +640,7 @@ fn the_streaming_progress_of_a_leaving_node_is_measured() {
     let left = EngineCheck::new("removed", &[("pod", "ca-3"), ("id", id)], "");
     let Verdict::Fails(Objection {
         kind: ObjectionKind::Transient,
-        measured: why,
+        reason: why,
         measure:
             Some(Measure {
                 remaining: left,

@@ -6,7 +6,7 @@ use super::compactions::Compactions;
 use super::description::Description;
 use super::info::Info;
 use super::netstats::Netstats;
-use super::nodetool::{Command, output_of};
+use super::nodetool::{Query, output_of};
 use super::ring::{self, Liveness, Phase, Ring};
 use super::{findings, objections};
 use crate::engine::peers::unresponsive_peers;
@@ -33,17 +33,17 @@ pub(super) struct Details {
 /// Parses the output of all pods and determines their host IDs.
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
     let rings = probed::parse(pods, outputs, |outputs, pod| {
-        output_of(outputs, pod, Command::Status).and_then(Ring::read)
+        output_of(outputs, pod, Query::Status).and_then(Ring::read)
     });
     let mut probed_pods = rings.with_details(|pod| Details {
         host_id: None,
-        info: known(output_of(outputs, pod, Command::Info).and_then(Info::read)),
-        netstats: known(output_of(outputs, pod, Command::Netstats).and_then(Netstats::read)),
+        info: known(output_of(outputs, pod, Query::Info).and_then(Info::read)),
+        netstats: known(output_of(outputs, pod, Query::Netstats).and_then(Netstats::read)),
         description: known(
-            output_of(outputs, pod, Command::DescribeCluster).and_then(Description::read),
+            output_of(outputs, pod, Query::DescribeCluster).and_then(Description::read),
         ),
         compactions: known(
-            output_of(outputs, pod, Command::CompactionStats).and_then(Compactions::read),
+            output_of(outputs, pod, Query::CompactionStats).and_then(Compactions::read),
         ),
     });
     identify(&mut probed_pods);

@@ -46,14 +46,14 @@ fn with_node_list<Details>(
         }
         Ok(_) => {}
         Err(why) => {
-            let measured = format!(
+            let reason = format!(
                 "entry of {} in pg_dist_node is unknown ({why})",
                 request.candidate.pod.name
             );
             let rule = "the coordinator must find the new primary in pg_dist_node";
             promotion
                 .objections
-                .push(Rule::StillMember.unknown(measured).limit(rule));
+                .push(Rule::StillMember.unknown(reason).requirement(rule));
         }
     }
     promotion

@@ -25,8 +25,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let rule = "a server must be removed from pg_dist_node before its pod is deleted";
     let refused = |objection| Removal::refused(vec![objection]);
     let unknown = |why: &str| {
-        let measured = format!("it is unknown whether {name} is in pg_dist_node ({why})");
-        refused(Rule::StillMember.unknown(measured).limit(rule))
+        let reason = format!("it is unknown whether {name} is in pg_dist_node ({why})");
+        refused(Rule::StillMember.unknown(reason).requirement(rule))
     };
     let probed_pods = answers.parse(NodeList::read);
     let (pod, local) = match probed_pods.named(name).map(|own| (own.pod, &own.server)) {
@@ -39,17 +39,17 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .member(&request.name)
         .is_some_and(|one| one.role == Known::Value(Role::Replica));
     if local.is_coordinator() && !is_replica {
-        let measured = format!("{name} is the coordinator");
+        let reason = format!("{name} is the coordinator");
         return refused(
             Rule::PrimaryKept
-                .permanent(measured)
-                .limit("clients connect to the coordinator"),
+                .permanent(reason)
+                .requirement("clients connect to the coordinator"),
         );
     }
     let other_databases = local.other_databases().filter(|_| !is_replica).map(|why| {
         Rule::NoDrain
             .unknown(why)
-            .limit("only the shards of one database are moved")
+            .requirement("only the shards of one database are moved")
     });
     // A primary can be listed under the name of a Service. A standby is listed only if queries may
     // read from it.
@@ -73,8 +73,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         );
         let objection = Rule::StillMember
             .permanent(format!("{name} is in pg_dist_node, for reads"))
-            .limit(rule);
-        return refused(objection.hint(format!("run `{remove}` on the coordinator")));
+            .requirement(rule);
+        return refused(objection.fix(format!("run `{remove}` on the coordinator")));
     }
     let is_removed = |node: &CitusNode| {
         answers
@@ -87,13 +87,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .iter()
         .any(|one| one.shouldhaveshards && one.nodeid != node.nodeid && !is_removed(one));
     let objection = (!has_target).then(|| {
-        let measured = format!("no other worker is allowed to have the shards of {name}");
+        let reason = format!("no other worker is allowed to have the shards of {name}");
         let hint = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on \
                     the coordinator for another worker";
         Rule::CopyKept
-            .permanent(measured)
-            .limit("the shards must move to another worker")
-            .hint(hint)
+            .permanent(reason)
+            .requirement("the shards must move to another worker")
+            .fix(hint)
     });
     let objections = objection
         .into_iter()

@@ -106,8 +106,8 @@ fn objections(
             "`cockroach node decommission ID` restores its ranges from the remaining replicas";
         let dead = Rule::NotReady
             .permanent(format!("{} is not running", request.name))
-            .limit(requirement);
-        found.push(dead.hint(hint));
+            .requirement(requirement);
+        found.push(dead.fix(hint));
     }
     let is_being_removed = |node: &ListedNode<'_>| {
         answers
@@ -126,7 +126,7 @@ fn objections(
         found.push(
             Rule::CopyKept
                 .permanent(format!("{} would remain", count(remaining, "node")))
-                .limit(rule),
+                .requirement(rule),
         );
     }
     let own = node.get("id");
@@ -135,15 +135,15 @@ fn objections(
         .filter(|one| one.membership() == Some("decommissioning") && one.get("id") != own)
         .count();
     if others > 0 {
-        let measured = format!(
+        let reason = format!(
             "{} already being decommissioned",
             count(others, "other node")
         );
         found.push(
             Rule::MembersChanging
-                .permanent(measured)
-                .limit("only one node can be removed at a time")
-                .hint(
+                .permanent(reason)
+                .requirement("only one node can be removed at a time")
+                .fix(
                     "`cockroach node status --decommission` lists them; `cockroach node \
                      recommission ID` cancels it",
                 ),

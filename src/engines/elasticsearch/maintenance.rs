@@ -103,12 +103,12 @@ pub(super) fn prepare_maintenance(
 /// A transient setting overrides the persistent one that the plan changes.
 fn check_transient_override(settings: &Settings) -> Option<Objection> {
     settings.transient.contains_key(ENABLE).then(|| {
-        let measured = format!("{ENABLE} is set as a transient setting");
+        let reason = format!("{ENABLE} is set as a transient setting");
         let rule = "a transient setting overrides the one that is set while the node is down";
         Rule::Allocation
-            .permanent(measured)
-            .limit(rule)
-            .hint("remove the transient setting first")
+            .permanent(reason)
+            .requirement(rule)
+            .fix("remove the transient setting first")
     })
 }
 

@@ -84,10 +84,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
 }
 
-pub(super) fn unknown(measured: String) -> Objection {
+pub(super) fn unknown(reason: String) -> Objection {
     Rule::NotRead
-        .unknown(measured)
-        .limit("the cluster state must be known")
+        .unknown(reason)
+        .requirement("the cluster state must be known")
 }
 
 /// Adopts the objections of `status`, without the two that the removal itself resolves: only copies
@@ -107,7 +107,7 @@ fn current_objections(
             } else {
                 "the cluster must be green, with no shards relocating"
             };
-            crate::engine::removal::for_good(one).limit(limit)
+            crate::engine::removal::for_good(one).requirement(limit)
         })
         .collect()
 }
@@ -116,11 +116,11 @@ fn current_objections(
 fn check_all_available(view: &ClusterView) -> Option<Objection> {
     let lost = view.shards.value()?.unavailable();
     (!lost.is_empty()).then(|| {
-        let (measured, rule) = (
+        let (reason, rule) = (
             format!("no active copy of {}", few(&lost)),
             "the node may have the only copy",
         );
-        Rule::CopyKept.transient(measured).limit(rule)
+        Rule::CopyKept.transient(reason).requirement(rule)
     })
 }
 
@@ -158,10 +158,10 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
         .map(|(index, copies)| {
             Rule::CopyKept
                 .permanent(format!("{} would remain", count(left, "data node")))
-                .limit(format!(
+                .requirement(format!(
                     "index {index} needs {copies} data nodes, one for each copy of a shard"
                 ))
-                .hint(format!("lower index.number_of_replicas of {index} first"))
+                .fix(format!("lower index.number_of_replicas of {index} first"))
         })
         .collect();
     // A voting-only node (`v`) cannot be elected.
@@ -174,7 +174,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
         found.push(
             Rule::PrimaryKept
                 .permanent("no master-eligible node would remain")
-                .limit(rule),
+                .requirement(rule),
         );
     }
     let removes_master = rows
@@ -200,26 +200,26 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
     let mut found = Vec::new();
     found.extend(check_allocation_enabled(settings));
     if settings.transient.contains_key(EXCLUDE) {
-        let measured = format!("{EXCLUDE} is set as a transient setting");
+        let reason = format!("{EXCLUDE} is set as a transient setting");
         let rule = "a transient setting overrides the exclusion that a removal sets";
         found.push(
             Rule::Allocation
-                .permanent(measured)
-                .limit(rule)
-                .hint("remove the transient setting first"),
+                .permanent(reason)
+                .requirement(rule)
+                .fix("remove the transient setting first"),
         );
     }
     let others = other_excluded_nodes(settings, node).len();
     if others > 0 {
-        let measured = format!(
+        let reason = format!(
             "{} already excluded from shard allocation",
             count(others, "other node")
         );
         found.push(
             Rule::Allocation
-                .permanent(measured)
-                .limit("only one node can be removed at a time")
-                .hint(format!("clear {EXCLUDE} first")),
+                .permanent(reason)
+                .requirement("only one node can be removed at a time")
+                .fix(format!("clear {EXCLUDE} first")),
         );
     }
     found
@@ -228,12 +228,12 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
 /// Returns an objection if shard allocation is restricted.
 pub(super) fn check_allocation_enabled(settings: &Settings) -> Option<Objection> {
     let value = setting(settings, ENABLE).filter(|value| *value != "all")?;
-    let measured = format!("{ENABLE} is {value}");
+    let reason = format!("{ENABLE} is {value}");
     Some(
         Rule::Allocation
-            .permanent(measured)
-            .limit("shard allocation must be enabled")
-            .hint("set it to all first"),
+            .permanent(reason)
+            .requirement("shard allocation must be enabled")
+            .fix("set it to all first"),
     )
 }
 

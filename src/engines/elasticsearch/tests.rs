@@ -55,7 +55,7 @@ fn a_node_that_is_down_is_not_removed_while_a_shard_has_no_active_copy() {
         removal
             .objections
             .iter()
-            .any(|one| one.measured == "no active copy of idx[1]" && one.rule.allow().is_none())
+            .any(|one| one.reason == "no active copy of idx[1]" && one.rule.allow().is_none())
     };
     assert!(is_refused("UNASSIGNED") && !is_refused("STARTED"));
 }
@@ -609,7 +609,7 @@ fn a_node_is_not_taken_down_while_shard_allocation_is_restricted() {
         let objections = maintenance_plan("os-2", changes).objections;
         objections
             .iter()
-            .map(|one| one.measured.clone())
+            .map(|one| one.reason.clone())
             .collect::<Vec<_>>()
             .join("; ")
     };

@@ -18,7 +18,7 @@ pub(super) fn objection(node: &str, removed: &[&str], view: &ClusterView) -> Opt
         Ok(found) => found,
         Err(why) => {
             let rule = "the remaining nodes must have space below their high disk watermark";
-            Some(Rule::FreeSpace.unknown(why).limit(rule))
+            Some(Rule::FreeSpace.unknown(why).requirement(rule))
         }
     }
 }
@@ -64,7 +64,7 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
     }
     per_node.sort_unstable();
     Ok((total_available < to_move).then(|| {
-        let measured = format!(
+        let reason = format!(
             "{} of shards must move; free space: {}",
             bytes(to_move),
             few(&per_node)
@@ -73,9 +73,9 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
             "the remaining nodes must have space below their disk watermarks ({description})"
         );
         Rule::FreeSpace
-            .permanent(measured)
-            .limit(rule)
-            .hint("free disk space on the remaining nodes or expand their volumes first")
+            .permanent(reason)
+            .requirement(rule)
+            .fix("free disk space on the remaining nodes or expand their volumes first")
     }))
 }
 

@@ -59,13 +59,13 @@ impl<'a> Newcomer<'a> {
             ))
         });
         let (via, example) = example.ok_or_else(|| {
-            let measured = format!(
+            let reason = format!(
                 "the peer URL of {name} is unknown: no member with a leader is listed by the name \
                  of its pod"
             );
             Rule::Settings
-                .unknown(measured)
-                .limit("a member is added by its URL")
+                .unknown(reason)
+                .requirement("a member is added by its URL")
         })?;
         Ok(Self {
             name: name.as_str(),
@@ -223,7 +223,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     let member = match Newcomer::of(answers, (request.workload, &request.name), request.servers) {
         Ok(member) => member,
         Err(objection) => {
-            return Addition::new(OldVolume::Unknown(objection.measured.clone()))
+            return Addition::new(OldVolume::Unknown(objection.reason.clone()))
                 .refuse(objection.under(Rule::SelfJoin));
         }
     };
@@ -237,15 +237,15 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         stale
     });
     if has_started && !request.reuses_volume {
-        let measured = format!(
+        let reason = format!(
             "{} is still in the member list, but would start with an empty volume",
             member.name
         );
         let objection = Rule::StillMember
-            .permanent(measured)
-            .limit("a member must keep its log");
+            .permanent(reason)
+            .requirement("a member must keep its log");
         return addition.refuse(
-            objection.hint("keep its PVC, or remove it first (`etcdctl member remove ID`)"),
+            objection.fix("keep its PVC, or remove it first (`etcdctl member remove ID`)"),
         );
     }
     addition
@@ -287,7 +287,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
                 "{} works, and would have to leave the cluster first",
                 request.name
             ));
-            return Err(objection.hint("`migrate` moves it with its data"));
+            return Err(objection.fix("`migrate` moves it with its data"));
         }
         let before = member
             .listed()

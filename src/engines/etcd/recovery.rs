@@ -101,7 +101,7 @@ pub(super) fn data_directory(container: &ContainerSpec) -> Result<&str, Objectio
         .ok_or_else(|| {
             Rule::Settings
                 .unknown("the data directory of etcd is unknown")
-                .limit("a helper pod must find it")
-                .hint("set it with --data-dir or ETCD_DATA_DIR in the pod template")
+                .requirement("a helper pod must find it")
+                .fix("set it with --data-dir or ETCD_DATA_DIR in the pod template")
         })
 }

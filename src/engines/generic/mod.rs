@@ -190,7 +190,9 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     if let Some(why) = invalid.first() {
         let rule = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
         return Removal::refused(vec![
-            Rule::Unsupported.permanent((*why).clone()).limit(rule),
+            Rule::Unsupported
+                .permanent((*why).clone())
+                .requirement(rule),
         ]);
     }
     let pod = answers.pods.iter().find(|pod| pod.meta.name == name);
@@ -198,9 +200,9 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     let container_unknown = before.is_some() && own.is_none()
         || removed.is_some() && request.any_remaining_server().is_none();
     if container_unknown {
-        let measured = "it is unknown in which container to run the hook";
+        let reason = "it is unknown in which container to run the hook";
         let rule = "set annotation kubectl-stateful.io/container, or pass --container";
-        return Removal::refused(vec![Rule::Unsupported.unknown(measured).limit(rule)]);
+        return Removal::refused(vec![Rule::Unsupported.unknown(reason).requirement(rule)]);
     }
     let undo = match undo_hook
         .and_then(Result::ok)

@@ -55,7 +55,7 @@ operations! {
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let removal = plan(&read_pods(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
         let rule = "the cluster state must be known";
-        Removal::refused(vec![Rule::NotRead.unknown(why).limit(rule)])
+        Removal::refused(vec![Rule::NotRead.unknown(why).requirement(rule)])
     });
     Removal {
         supports_throttle: true,
@@ -93,7 +93,7 @@ fn plan(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Result<Re
         let rule = "controllers store no partitions, and serve no clients";
         let last = Rule::PrimaryKept
             .permanent("no broker would remain")
-            .limit(rule);
+            .requirement(rule);
         return Ok(Removal::refused(vec![last]));
     }
     // Only a broker can reassign partitions.
@@ -230,14 +230,14 @@ fn fewer_racks(moved: &[(&Partition<'_>, Vec<u32>)], racks: &Racks<'_>) -> Optio
         .filter(|(one, after)| count_racks(after, racks) < count_racks(&one.replicas, racks));
     let names: Vec<String> = narrowed.map(|(partition, _)| partition.name()).collect();
     (!names.is_empty()).then(|| {
-        let measured = format!(
+        let reason = format!(
             "{} would have replicas in fewer racks (broker.rack)",
             few(&names)
         );
         Rule::Settings
-            .permanent(measured)
-            .limit("a partition must keep its number of racks")
-            .hint("to accept this, move these partitions first with `kafka-reassign-partitions`")
+            .permanent(reason)
+            .requirement("a partition must keep its number of racks")
+            .fix("to accept this, move these partitions first with `kafka-reassign-partitions`")
     })
 }
 
@@ -255,10 +255,10 @@ fn under_replicated(
         .map(Partition::name)
         .collect();
     (!found.is_empty()).then(|| {
-        let measured = format!("{} under-replicated or being reassigned", few(&found));
+        let reason = format!("{} under-replicated or being reassigned", few(&found));
         Rule::MinReplicas
-            .transient(measured)
-            .limit("all replicas of every partition must be in sync")
+            .transient(reason)
+            .requirement("all replicas of every partition must be in sync")
     })
 }
 
@@ -279,11 +279,11 @@ fn throttled_topics(partitions: &[Partition<'_>]) -> Vec<String> {
 fn already_throttled(partitions: &[Partition<'_>]) -> Option<Objection> {
     let topics = throttled_topics(partitions);
     (!topics.is_empty()).then(|| {
-        let measured = format!("the replication of {} is already throttled", few(&topics));
+        let reason = format!("the replication of {} is already throttled", few(&topics));
         Rule::Unsupported
-            .permanent(measured)
-            .limit("an existing throttle is not overwritten")
-            .hint("remove it with `kafka-reassign-partitions --verify`, or omit --throttle")
+            .permanent(reason)
+            .requirement("an existing throttle is not overwritten")
+            .fix("remove it with `kafka-reassign-partitions --verify`, or omit --throttle")
     })
 }
 
@@ -295,8 +295,8 @@ fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
             few(unmovable),
             count(left, "broker")
         ))
-        .limit(rule)
-        .hint(
+        .requirement(rule)
+        .fix(
             "reduce the number of replicas first: `kafka-reassign-partitions` with a shorter \
              replica list",
         )
@@ -306,8 +306,8 @@ fn too_many_partitions(number: usize) -> Objection {
     let rule = "the reassignment must fit into one command";
     Rule::Health
         .permanent(format!("{} to move", count(number, "partition")))
-        .limit(rule)
-        .hint("move most of them first with `kafka-reassign-partitions`")
+        .requirement(rule)
+        .fix("move most of them first with `kafka-reassign-partitions`")
 }
 
 /// Returns the objections against removing a controller from the quorum.
@@ -318,10 +318,10 @@ fn controller_objections(
 ) -> Vec<Objection> {
     if own.is_static() {
         let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
-        let measured = "the controller quorum is static (controller.quorum.voters)";
-        let fixed = Rule::QuorumKept.permanent(measured).limit(rule);
+        let reason = "the controller quorum is static (controller.quorum.voters)";
+        let fixed = Rule::QuorumKept.permanent(reason).requirement(rule);
         return vec![
-            fixed.hint("remove it from controller.quorum.voters on every server and restart them"),
+            fixed.fix("remove it from controller.quorum.voters on every server and restart them"),
         ];
     }
     let remaining = voters.without(|pod| request.removes(pod)).copies.len();
@@ -330,7 +330,7 @@ fn controller_objections(
         return vec![
             Rule::PrimaryKept
                 .permanent("no controller would remain")
-                .limit(rule),
+                .requirement(rule),
         ];
     }
     check_remaining_voters(voters, request)

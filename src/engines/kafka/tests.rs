@@ -209,7 +209,7 @@ fn removal_checks_are_judged_by_the_output_of_the_other_brokers() {
         &EngineCheck::new(code, &[("pod", "kafka-2"), ("id", "3")], ""),
     ) {
         Verdict::Holds => String::new(),
-        Verdict::Fails(Objection { measured: why, .. }) => why,
+        Verdict::Fails(Objection { reason: why, .. }) => why,
     };
     assert_eq!(
         evaluate("empty", &dynamic_quorum()),
@@ -436,7 +436,7 @@ fn the_last_broker_and_the_last_controller_are_not_removed() {
         removal(&ENGINE, &pods, &outputs, pod, remaining)
             .objections
             .into_iter()
-            .map(|one| one.measured)
+            .map(|one| one.reason)
             .collect()
     };
     assert_eq!(

@@ -98,11 +98,11 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         })
     });
     let Some((domain, example)) = example else {
-        let measured = "the replica set does not list its members by the names of their pods";
+        let reason = "the replica set does not list its members by the names of their pods";
         let objection = Rule::SelfJoin
-            .unknown(measured)
-            .limit("the host of the new member must be known");
-        return addition.refuse(objection.hint("check that the template or a sidecar adds it"));
+            .unknown(reason)
+            .requirement("the host of the new member must be known");
+        return addition.refuse(objection.fix("check that the template or a sidecar adds it"));
     };
     let voters =
         members.iter().filter(|member| member.votes > 0).count() + request.added_before as usize;
@@ -146,18 +146,18 @@ fn find_primary<'s>(
     let none = || {
         let objection = Rule::NoPrimary
             .transient("no primary responds")
-            .limit("the primary fills the new volume");
-        objection.hint(
+            .requirement("the primary fills the new volume");
+        objection.fix(
             "an election takes seconds, also when a member with a higher priority takes over: run \
              the command again",
         )
     };
     let (server, answer) = servers.iter().find_map(read).ok_or_else(none)?;
     if answer.hello.set_name.is_none() {
-        let measured = format!("{} is a standalone server", server.pod.name);
+        let reason = format!("{} is a standalone server", server.pod.name);
         return Err(Rule::Unsupported
-            .permanent(measured)
-            .limit("only a replica set can fill another member"));
+            .permanent(reason)
+            .requirement("only a replica set can fill another member"));
     }
     Ok((server, answer))
 }

@@ -53,13 +53,13 @@ pub(super) fn transfer(
         .and_then(|member| member.lag.as_ref())
         .is_some_and(is_short)
     {
-        let measured = format!(
+        let reason = format!(
             "{} is not known to be within seconds of the primary",
             to.pod.name
         );
         return Err(Rule::Lag
-            .transient(measured)
-            .limit("writes pause until it has caught up"));
+            .transient(reason)
+            .requirement("writes pause until it has caught up"));
     }
 
     let is_rival = |member: &&ConfiguredMember| {

@@ -32,7 +32,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let rule = "a cluster that is stopped completely must be bootstrapped manually";
         let objection = Rule::CopyKept
             .permanent("no member would remain")
-            .limit(rule);
+            .requirement(rule);
         Removal::refused(vec![objection])
     } else if probed_pods.servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
@@ -108,11 +108,11 @@ fn check_no_errant_transactions(
             } else {
                 "does not replicate"
             };
-            let measured = format!(
+            let reason = format!(
                 "{} {state}, and its transactions cannot be compared",
                 probed.name()
             );
-            return Some(Rule::Diverged.unknown(measured).limit(rule));
+            return Some(Rule::Diverged.unknown(reason).requirement(rule));
         }
     };
     let gtids = gtids.filter(|gtids| !gtids.is_empty())?;
@@ -122,8 +122,8 @@ fn check_no_errant_transactions(
                 "{} has errant transactions that the primary does not have: {gtids}",
                 probed.name()
             ))
-            .limit(rule)
-            .hint("apply them on the primary, or re-clone the member"),
+            .requirement(rule)
+            .fix("apply them on the primary, or re-clone the member"),
     )
 }
 
@@ -227,7 +227,7 @@ fn to_objection(objection: Objection) -> Objection {
         kind,
         ..for_good(objection)
     }
-    .limit("the remaining members must be healthy and have quorum")
+    .requirement("the remaining members must be healthy and have quorum")
 }
 
 /// The checks that a member has been removed. They are judged by the answers of the remaining ones.

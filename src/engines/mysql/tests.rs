@@ -537,9 +537,9 @@ fn a_replication_group_is_read_from_its_members_views() {
             (
                 one.about.as_ref().unwrap().as_str(),
                 if one.is_unknown() {
-                    Known::Unknown(one.measured.clone())
+                    Known::Unknown(one.reason.clone())
                 } else {
-                    Known::Value(one.measured.clone())
+                    Known::Value(one.reason.clone())
                 },
             )
         })
@@ -642,7 +642,7 @@ fn removal(
         removal
             .objections
             .into_iter()
-            .map(|one| (one.rule.code(), one.measured))
+            .map(|one| (one.rule.code(), one.reason))
             .collect(),
         checks.collect(),
     )
@@ -711,7 +711,7 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
         .iter()
         .find(|one| one.rule == Rule::Cascade)
         .unwrap();
-    assert_eq!(cascade.measured, "db-2 has replicas: db-1");
+    assert_eq!(cascade.reason, "db-2 has replicas: db-1");
 
     let with_errant =
         recorded("mysql/9.7.4/errant-db-1.txt").replace("server_id\t101", "server_id\t102");

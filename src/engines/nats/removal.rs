@@ -66,7 +66,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         objections.extend(has_streams.then(|| {
             Rule::CopyKept
                 .permanent("its streams would be lost")
-                .limit(rule)
+                .requirement(rule)
         }));
         return Removal::refused(objections);
     };
@@ -93,13 +93,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 fn unknown(why: &str) -> Removal {
     let rule = "the cluster state must be known";
-    Removal::refused(vec![Rule::QuorumKept.unknown(why).limit(rule)])
+    Removal::refused(vec![Rule::QuorumKept.unknown(why).requirement(rule)])
 }
 
 fn no_system_account() -> Objection {
-    let measured = "login to the system account with the server's configuration failed";
+    let reason = "login to the system account with the server's configuration failed";
     let rule = "only the system account can move the streams of all accounts and remove a server";
-    Rule::Settings.permanent(measured).limit(rule).hint(
+    Rule::Settings.permanent(reason).requirement(rule).fix(
         "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: \
          {users: [{user: admin, password: ...}]}}), and reload the configuration",
     )
@@ -120,15 +120,18 @@ fn too_few_servers(probed_pods: &ProbedPods<'_>, remaining: usize) -> Option<Obj
     over_replicated.sort_unstable();
     over_replicated.dedup();
     (remaining > 0 && !over_replicated.is_empty()).then(|| {
-        let measured = format!("{} would remain", count(remaining, "server"));
+        let reason = format!("{} would remain", count(remaining, "server"));
         let rule = format!(
             "each replica needs its own server; streams with more replicas: {}",
             few(&over_replicated)
         );
-        Rule::CopyKept.permanent(measured).limit(rule).hint(format!(
-            "lower the number of replicas first: `{}`",
-            crate::phrase::command("nats stream edit STREAM --replicas {}", &[&remaining])
-        ))
+        Rule::CopyKept
+            .permanent(reason)
+            .requirement(rule)
+            .fix(format!(
+                "lower the number of replicas first: `{}`",
+                crate::phrase::command("nats stream edit STREAM --replicas {}", &[&remaining])
+            ))
     })
 }
 

@@ -168,7 +168,7 @@ fn removal_checks_are_judged_by_the_server_itself_and_the_meta_leader() {
     };
     assert!(matches!(
         judge("empty", "nats-3", &ALL),
-        Verdict::Fails(Objection { kind: ObjectionKind::Transient, measured: why, .. })
+        Verdict::Fails(Objection { kind: ObjectionKind::Transient, reason: why, .. })
             if why == "2 streams still on nats-3"
     ));
     assert!(judge("empty", "nats-3", &ALL[..3]).is(ObjectionKind::Unknown));

@@ -47,8 +47,8 @@ fn check_not_paused(topology: &Topology) -> Option<Objection> {
     paused.then(|| {
         Rule::Manager
             .permanent("Patroni is paused")
-            .limit("Patroni must be active while a member is removed")
-            .hint("run `patronictl resume` first")
+            .requirement("Patroni must be active while a member is removed")
+            .fix("run `patronictl resume` first")
     })
 }
 

@@ -20,7 +20,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         let why = "the primary or its host name is unknown";
         let objection = Rule::NoPrimary
             .unknown(why)
-            .limit("a standby must reach the primary");
+            .requirement("a standby must reach the primary");
         return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
     };
     let own_slot = slot_name(name);
@@ -257,9 +257,9 @@ fn check_clones(launch_settings: &[String]) -> Option<Objection> {
         .iter()
         .any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
     (!clones).then(|| {
-        let measured = "nothing shows that the pod template clones the primary";
+        let reason = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
-        Rule::SelfJoin.permanent(measured).limit(rule).hint(
+        Rule::SelfJoin.permanent(reason).requirement(rule).fix(
             "run `pg_basebackup` in an init container if the volume is empty; a script that does \
              so already is not read, and needs the override",
         )

@@ -86,16 +86,16 @@ pub(in crate::engines) fn objections(
 
 fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
     let (primary, ahead) = super::findings::wal_ahead(topology, member)?;
-    let measured = format!(
+    let reason = format!(
         "{} has {} of WAL that {primary} does not have",
         member.pod,
         bytes(ahead)
     );
     let rule = "a member that may have unreplicated transactions cannot be removed";
-    let objection = Rule::History.permanent(measured).limit(rule);
+    let objection = Rule::History.permanent(reason).requirement(rule);
     Some(
         objection
-            .hint("save the data that you need from it first")
+            .fix("save the data that you need from it first")
             .under(Rule::Diverged),
     )
 }
@@ -105,14 +105,14 @@ fn check_external_slot(topology: &Topology, member: &Member) -> Option<Objection
         .upstream
         .as_ref()
         .filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
-    let measured = format!(
+    let reason = format!(
         "{} streams from {upstream}, where its replication slot cannot be dropped",
         member.pod
     );
     let objection = Rule::Upstream
-        .permanent(measured)
-        .limit("an unused slot retains WAL until the disk is full");
-    Some(objection.hint("use `kubectl scale`, then drop any slot on that server"))
+        .permanent(reason)
+        .requirement("an unused slot retains WAL until the disk is full");
+    Some(objection.fix("use `kubectl scale`, then drop any slot on that server"))
 }
 
 /// repmgr elects a primary with a majority of the registered nodes, and this program does not
@@ -129,8 +129,8 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
             let rule = "a failover needs a majority of the registered nodes";
             Rule::Tolerance
                 .permanent("repmgr would still count the removed node")
-                .limit(rule)
-                .hint(
+                .requirement(rule)
+                .fix(
                     "run `repmgr standby unregister --node-id ID` on the primary right after the \
                      removal",
                 )

@@ -212,28 +212,28 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
         let rule = "every queue must have a replica on a remaining node";
         let objection = Rule::CopyKept
             .permanent(format!("{} would be lost", few(&lost)))
-            .limit(rule);
-        found.push(objection.hint(hint));
+            .requirement(rule);
+        found.push(objection.fix(hint));
     }
     if !without_quorum.is_empty() {
-        let measured = format!(
+        let reason = format!(
             "{} would have no majority of online replicas on the remaining nodes",
             few(&without_quorum)
         );
         let rule = "every queue must keep its quorum without the node";
-        found.push(Rule::QuorumKept.transient(measured).limit(rule));
+        found.push(Rule::QuorumKept.transient(reason).requirement(rule));
     }
     if !under_replicated.is_empty() {
-        let measured = format!(
+        let reason = format!(
             "{} would have fewer than {SAFE_SIZE} replicas",
             few(&under_replicated)
         );
         let under_replicated = Rule::QuorumKept
-            .permanent(measured)
-            .limit("a queue must survive the loss of one more node");
+            .permanent(reason)
+            .requirement("a queue must survive the loss of one more node");
         let more = remaining_nodes >= SAFE_SIZE;
         let under_replicated = if more {
-            under_replicated.hint("add another replica first: `rabbitmq-queues grow NODE all`")
+            under_replicated.fix("add another replica first: `rabbitmq-queues grow NODE all`")
         } else {
             under_replicated
         };

@@ -34,7 +34,7 @@ pub(super) fn removal(
         let why = "the node's view of the cluster is unknown";
         let unknown = Rule::NotRead
             .unknown(why)
-            .limit("the state of the cluster must be known");
+            .requirement("the state of the cluster must be known");
         return Removal::refused(vec![unknown]);
     };
     if nodes.is_alone() && nodes.myself.slots > 0 {
@@ -54,10 +54,10 @@ pub(super) fn removal(
         .map(|entry| view.display_name(entry))
         .collect();
     if !followers.is_empty() {
-        let measured = format!("{} has replicas: {}", probed.name(), few(&followers));
-        let cascade = Rule::Cascade.permanent(measured);
+        let reason = format!("{} has replicas: {}", probed.name(), few(&followers));
+        let cascade = Rule::Cascade.permanent(reason);
         objections.push(
-            cascade.hint("make them replicate from another master first (`CLUSTER REPLICATE`)"),
+            cascade.fix("make them replicate from another master first (`CLUSTER REPLICATE`)"),
         );
     }
     Removal {
@@ -81,7 +81,7 @@ fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             ..objection
         }
         .under(Rule::LastReplica),
-        Rule::DataMoving => objection.hint(
+        Rule::DataMoving => objection.fix(
             "wait for the migration, or complete an interrupted one: `redis-cli --cluster fix \
              HOST:PORT`",
         ),
@@ -103,7 +103,7 @@ fn check_no_slots(
         Some(Known::Value(keys)) => count(keys, "key"),
         Some(Known::Unknown(_)) | None => "an unknown number of keys".to_owned(),
     };
-    let measured = format!(
+    let reason = format!(
         "{} is the master of {} with {keys}",
         probed.name(),
         slots(myself.slots)
@@ -120,9 +120,9 @@ fn check_no_slots(
     let hint = format!("move them first: `{reshard}` inside {}", probed.name());
     Some(
         Rule::CopyKept
-            .permanent(measured)
-            .limit("only a master without slots can be removed")
-            .hint(hint),
+            .permanent(reason)
+            .requirement("only a master without slots can be removed")
+            .fix(hint),
     )
 }
 
@@ -133,9 +133,9 @@ fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Obje
         .filter(|entry| entry.node.id != myself.id)
         .count();
     (myself.master.is_none() && left < MIN_MASTERS).then(|| {
-        let measured = format!("{} with slots would remain", count(left, "master"));
+        let reason = format!("{} with slots would remain", count(left, "master"));
         let rule = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
-        Rule::Tolerance.permanent(measured).limit(rule)
+        Rule::Tolerance.permanent(reason).requirement(rule)
     })
 }
 

@@ -39,7 +39,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
                         "the sentinel of {} does not respond ({why})",
                         probed.name()
                     ))
-                    .limit("every remaining sentinel must forget the member"),
+                    .requirement("every remaining sentinel must forget the member"),
             ),
             Some(Ok(all)) => {
                 for monitored in all {
@@ -49,7 +49,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         }
     }
     // Several sentinels usually cause the same objection.
-    objections.dedup_by(|one, other| one.measured == other.measured);
+    objections.dedup_by(|one, other| one.reason == other.reason);
     // The highest ordinal goes first.
     let order = |name: &str| (name.len(), name.to_owned());
     let names = removed_pods.iter().map(|probed| probed.name());
@@ -110,9 +110,9 @@ fn check_min_replicas(
     Some(match min_replicas_violation(master, removed_pods)? {
         Known::Value(why) => Rule::MinReplicas
             .permanent(why)
-            .limit(rule)
-            .hint("lower min-replicas-to-write first, or keep more replicas"),
-        Known::Unknown(why) => Rule::MinReplicas.unknown(why).limit(rule),
+            .requirement(rule)
+            .fix("lower min-replicas-to-write first, or keep more replicas"),
+        Known::Unknown(why) => Rule::MinReplicas.unknown(why).requirement(rule),
     })
 }
 
@@ -125,15 +125,15 @@ fn check_sentinel_quorum(
 ) -> Vec<Objection> {
     let mut found = Vec::new();
     if monitored.failover_in_progress {
-        let measured = format!(
+        let reason = format!(
             "the sentinel of {} is running a failover of {}",
             probed.name(),
             monitored.name
         );
         found.push(
             Rule::Manager
-                .transient(measured)
-                .limit("no member can be removed during a failover"),
+                .transient(reason)
+                .requirement("no member can be removed during a failover"),
         );
     }
     let known = monitored.others.len() + 1;
@@ -151,7 +151,7 @@ fn check_sentinel_quorum(
     let left =
         known.saturating_sub(removed_count + monitored.others.iter().filter(is_dead).count());
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
-        let measured = format!("{} of {known} would remain", count(left, "sentinel"));
+        let reason = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule = format!(
             "a failover needs a majority of the sentinels, and the quorum of {}",
             monitored.quorum
@@ -160,14 +160,19 @@ fn check_sentinel_quorum(
             "lower the quorum (`{}`), or keep more sentinels",
             crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
         );
-        found.push(Rule::Tolerance.permanent(measured).limit(rule).hint(hint));
+        found.push(
+            Rule::Tolerance
+                .permanent(reason)
+                .requirement(rule)
+                .fix(hint),
+        );
     } else if removed_count > 0 && left < SAFE_SIZE {
-        let measured = format!("{} of {known} would remain", count(left, "sentinel"));
+        let reason = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule = format!(
             "with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the \
              master fails"
         );
-        found.push(Rule::Tolerance.permanent(measured).limit(rule));
+        found.push(Rule::Tolerance.permanent(reason).requirement(rule));
     }
     found
 }

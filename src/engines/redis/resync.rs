@@ -113,7 +113,7 @@ pub(super) fn resynced_when(
         [master] if master.pod == *name => Err(no_resync(format!(
             "{name} is the master: the other members replicate from it"
         ))
-        .hint("promote another member first")),
+        .fix("promote another member first")),
         [_] => check_no_cascade(answers, name).map_or_else(|| Ok(replicating_check(name)), Err),
         [] => Err(no_resync("no member is known to be the master")),
         [_, _, ..] => Err(no_resync(

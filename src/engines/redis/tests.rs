@@ -131,7 +131,7 @@ fn objections(removal: &Removal) -> Vec<String> {
     removal
         .objections
         .iter()
-        .map(|objection| format!("{}: {}", objection.rule.code(), objection.measured))
+        .map(|objection| format!("{}: {}", objection.rule.code(), objection.reason))
         .collect()
 }
 
@@ -257,7 +257,7 @@ fn only_a_replica_without_unique_data_may_start_empty() {
         };
         match super::resync::resynced_when(&probes, &member.into()) {
             Ok(check) => check.to_string(),
-            Err(objection) => format!("{}: {}", objection.rule.code(), objection.measured),
+            Err(objection) => format!("{}: {}", objection.rule.code(), objection.reason),
         }
     };
     assert_eq!(
@@ -415,7 +415,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
     };
     let Verdict::Fails(Objection {
         kind: ObjectionKind::Transient,
-        measured: why,
+        reason: why,
         ..
     }) = judge("node", &outputs, check)
     else {

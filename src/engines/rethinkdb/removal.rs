@@ -52,9 +52,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let tables = match probed_pods.first_answer(|pod| request.remains(pod), ProbedPod::answer) {
         Ok(tables) => tables,
         Err(why) => {
-            let measured = format!("the tables on {pod} are unknown ({why})");
+            let reason = format!("the tables on {pod} are unknown ({why})");
             let rule = "every table must have a replica on another server";
-            let objection = Rule::CopyKept.unknown(measured).limit(rule);
+            let objection = Rule::CopyKept.unknown(reason).requirement(rule);
             return Removal::refused(vec![objection]);
         }
     };
@@ -62,9 +62,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let server = tables.server(pod).map_or(pod, |server| &server.name);
     let hosted = tables.tables_on(server);
     if hosted.is_empty() && tables.server(pod).is_none() {
-        let measured = format!("no server in the cluster has the name or host name {pod}");
+        let reason = format!("no server in the cluster has the name or host name {pod}");
         let rule = "its replicas must be known";
-        let objection = Rule::CopyKept.unknown(measured).limit(rule);
+        let objection = Rule::CopyKept.unknown(reason).requirement(rule);
         return Removal::refused(vec![objection]);
     }
     let check =
@@ -195,11 +195,11 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
         .collect();
     if !unready.is_empty() || moves.len() < hosted.len() {
         let which = if unready.is_empty() { hosted } else { &unready };
-        let measured = format!("{} still backfilling or not available", few(which));
+        let reason = format!("{} still backfilling or not available", few(which));
         found.push(
             Rule::CopyKept
-                .transient(measured)
-                .limit("all replicas must be ready"),
+                .transient(reason)
+                .requirement("all replicas must be ready"),
         );
     }
     let tables_where = |predicate: fn(&ShardConfig, &ShardConfig) -> bool| -> Vec<String> {
@@ -214,25 +214,25 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
     };
     let lost = tables_where(|_, after| after.voters().next().is_none());
     if !lost.is_empty() {
-        let measured = format!("{} would be lost", few(&lost));
+        let reason = format!("{} would be lost", few(&lost));
         found.push(
             Rule::CopyKept
-                .permanent(measured)
-                .limit("a remaining server must be able to take over its replica"),
+                .permanent(reason)
+                .requirement("a remaining server must be able to take over its replica"),
         );
     }
     let under_replicated = tables_where(|before, after| {
         (1..before.voters().count().min(SAFE_SIZE)).contains(&after.voters().count())
     });
     if !under_replicated.is_empty() {
-        let measured = format!(
+        let reason = format!(
             "{} would have fewer than {SAFE_SIZE} replicas",
             few(&under_replicated)
         );
         found.push(
             Rule::Tolerance
-                .permanent(measured)
-                .limit("a table must survive the loss of one more server"),
+                .permanent(reason)
+                .requirement("a table must survive the loss of one more server"),
         );
     }
     found

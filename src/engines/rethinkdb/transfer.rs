@@ -32,10 +32,10 @@ pub(super) fn lead_shards(
         .map(Status::label)
         .collect();
     if !unready.is_empty() {
-        let measured = format!("{} still backfilling or not available", few(&unready));
+        let reason = format!("{} still backfilling or not available", few(&unready));
         return Err(Rule::Lag
-            .transient(measured)
-            .limit("writes pause until the new primary replica is ready"));
+            .transient(reason)
+            .requirement("writes pause until the new primary replica is ready"));
     }
 
     let votes = |shard: &ShardConfig| shard.voters().any(|name| name == server);

@@ -218,6 +218,7 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
             width: Some(80),
             colour: false,
             unicode: true,
+            ..Screen::PLAIN
         },
         Screen {
             colour: false,

@@ -103,7 +103,7 @@ pub(crate) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
             "{}{} {}",
             objection.rule,
             if objection.is_unknown() { "?" } else { ":" },
-            objection.measured
+            objection.reason
         )
     });
     describe.collect()
@@ -243,14 +243,14 @@ pub(crate) fn judge(
 pub(crate) fn why(verdict: Verdict) -> String {
     match verdict {
         Verdict::Holds => String::new(),
-        Verdict::Fails(Objection { measured: why, .. }) => why,
+        Verdict::Fails(Objection { reason: why, .. }) => why,
     }
 }
 
 /// The reasons not to remove a member: `code: measured (rule)`.
 pub(crate) fn objection_texts(removal: &Removal) -> Vec<String> {
     let describe =
-        |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.measured, one.limit);
+        |one: &Objection| format!("{}: {} ({})", one.rule.code(), one.reason, one.requirement);
     removal.objections.iter().map(describe).collect()
 }
 
@@ -306,7 +306,7 @@ pub(crate) fn removal_refusals(
     removal
         .objections
         .iter()
-        .map(|one| format!("{}: {}", one.rule.code(), one.measured))
+        .map(|one| format!("{}: {}", one.rule.code(), one.reason))
         .collect()
 }
 

@@ -76,11 +76,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn master_objection(pod: &Pod) -> Objection {
     Rule::PrimaryKept
         .permanent(format!("{} is a master", pod.meta.name))
-        .limit(
+        .requirement(
             "the number of masters must match the replication factor and the master list of every \
              server",
         )
-        .hint(
+        .fix(
             "change replicas.master of the chart, and the master list with `yb-admin \
              change_master_config`",
         )
@@ -116,14 +116,14 @@ fn objections(
                     "{} would remain",
                     count(remaining, "tablet server")
                 ))
-                .limit(format!(
+                .requirement(format!(
                     "every tablet needs {replication_factor} replicas, each on its own server"
                 )),
         ),
         Ok(_) => {}
         Err(why) => {
-            let measured = format!("the replication factor is unknown ({why})");
-            found.push(Rule::CopyKept.unknown(measured).limit(requirement));
+            let reason = format!("the replication factor is unknown ({why})");
+            found.push(Rule::CopyKept.unknown(reason).requirement(requirement));
         }
     }
     let others = universe
@@ -133,14 +133,14 @@ fn objections(
         .filter(|address| *address != own.address)
         .count();
     if others > 0 {
-        let measured = format!("{} already blacklisted", count(others, "other server"));
+        let reason = format!("{} already blacklisted", count(others, "other server"));
         let hint = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` \
                     removes them";
         found.push(
             Rule::Allocation
-                .permanent(measured)
-                .limit("only one server can be removed at a time")
-                .hint(hint),
+                .permanent(reason)
+                .requirement("only one server can be removed at a time")
+                .fix(hint),
         );
     }
     found

@@ -219,7 +219,7 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
     assert!(judge("dead", &outputs).is(ObjectionKind::Transient));
     let Verdict::Fails(Objection {
         kind: ObjectionKind::Transient,
-        measured: why,
+        reason: why,
         measure: Some(_),
         ..
     }) = judge("empty", &outputs)

@@ -73,7 +73,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             let rule = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
             Rule::QuorumKept
                 .permanent(format!("{voters} voter would remain"))
-                .limit(rule)
+                .requirement(rule)
         }),
     );
     let address = servers
@@ -89,8 +89,8 @@ fn reconfig_disabled() -> Objection {
     let rule = "removing a server needs dynamic reconfiguration (reconfigEnabled=true)";
     Rule::Settings
         .permanent("the server list cannot change at runtime")
-        .limit(rule)
-        .hint(
+        .requirement(rule)
+        .fix(
             "remove it from the server list of every server and restart them with the smaller \
              ensemble (ZOO_SERVERS, or the chart's value), or set reconfigEnabled=true first",
         )

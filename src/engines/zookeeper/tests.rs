@@ -232,7 +232,7 @@ fn without_dynamic_reconfiguration_no_server_is_removed() {
             .iter()
             .any(|message| message.starts_with("settings: the server list cannot change"))
     );
-    let hint = removal.objections.iter().find_map(|one| one.hint.as_ref());
+    let hint = removal.objections.iter().find_map(|one| one.fix.as_ref());
     assert!(hint.is_some_and(|text| text.contains("ZOO_SERVERS")));
 }
 

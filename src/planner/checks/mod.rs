@@ -179,7 +179,7 @@ pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
 fn is_still_empty(is_empty: Verdict) -> Verdict {
     if let Verdict::Fails(Objection {
         kind: ObjectionKind::Transient,
-        measured: why,
+        reason: why,
         measure: Some(Measure { remaining: 1.., .. }),
         ..
     }) = &is_empty

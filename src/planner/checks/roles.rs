@@ -109,7 +109,7 @@ pub(in crate::planner) fn is_not_replaced(
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
     let Verdict::Fails(Objection {
         kind: ObjectionKind::Permanent,
-        measured: why,
+        reason: why,
         ..
     }) = verdict
     else {

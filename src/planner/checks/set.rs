@@ -172,11 +172,11 @@ fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
         .map_or(Verdict::Holds, |pod| {
             let name = &pod.meta.name;
             let rollout = situation.command("rollout", "");
-            let measured =
+            let reason =
                 format!("{name} has an old revision, and would restart whatever its role is");
             Verdict::Fails(
                 Rule::Condition
-                    .permanent(measured)
+                    .permanent(reason)
                     .detail(text!("run {}", rollout)),
             )
         })

@@ -22,7 +22,7 @@ pub(super) fn objections(
             vec![
                 Rule::Claim
                     .permanent(format!("pvc/{} is terminating", volume.claim.meta.name))
-                    .hint(text!(
+                    .fix(text!(
                         "its PV is kept; {} gives {pod} an empty one, and `status` then shows \
                          whether it has joined, or is a second primary",
                         force.line()
@@ -79,13 +79,13 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         other.meta.name != volume.volume.meta.name && other.claim.as_ref().is_some_and(is_for_claim)
     };
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
-        let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
+        let reason = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
         let objection = Rule::Volume
-            .permanent(measured)
-            .limit("the new PVC could bind to this PV, whose data is out of date");
+            .permanent(reason)
+            .requirement("the new PVC could bind to this PV, whose data is out of date");
         objections.push(
             objection
-                .hint("if it belongs to an abandoned migration, `status` shows how to release it"),
+                .fix("if it belongs to an abandoned migration, `status` shows how to release it"),
         );
     }
 
@@ -93,7 +93,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         objections.push(
             Rule::Unsupported
                 .permanent(format!("pvc/{name} is a block device"))
-                .limit("only file systems can be copied"),
+                .requirement("only file systems can be copied"),
         );
     }
 
@@ -106,7 +106,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         objections.push(
             Rule::Unsupported
                 .permanent(format!("pvc/{name} is ReadWriteOncePod"))
-                .limit(rule),
+                .requirement(rule),
         );
     }
 
@@ -136,11 +136,11 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         .iter()
         .find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {
-        let measured = format!("the template of pvc/{name} has a data source");
+        let reason = format!("the template of pvc/{name} has a data source");
         objections.push(
             Rule::Unsupported
-                .permanent(measured)
-                .limit("the new volume must start empty"),
+                .permanent(reason)
+                .requirement("the new volume must start empty"),
         );
     }
     objections
@@ -158,28 +158,28 @@ fn check_class(
         .iter()
         .find(|class| Some(&class.meta.name) == volume.class.as_ref())
     else {
-        let measured = match &volume.class {
+        let reason = match &volume.class {
             Some(class) => format!("StorageClass {class} does not exist"),
             None => format!("pvc/{} has no StorageClass", volume.claim.meta.name),
         };
         let names: Vec<&String> = classes.iter().map(|class| &class.meta.name).collect();
-        let objection = Rule::Class.permanent(measured);
+        let objection = Rule::Class.permanent(reason);
         return Some(if names.is_empty() {
             objection
         } else {
-            objection.hint(format!("the classes are {}", list(&names)))
+            objection.fix(format!("the classes are {}", list(&names)))
         });
     };
     if class.waits_for_consumer || member.needs_gate() {
         return None;
     }
 
-    let measured = format!(
+    let reason = format!(
         "StorageClass {} has volumeBindingMode Immediate",
         class.meta.name
     );
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
-    Some(Rule::Class.permanent(measured).limit(rule))
+    Some(Rule::Class.permanent(reason).requirement(rule))
 }
 
 /// Reasons not to reattach a volume.
@@ -189,11 +189,11 @@ fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
     if volume.volume.source != "hostPath" {
         return None;
     }
-    let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
+    let reason = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
     Some(
         Rule::Volume
-            .permanent(measured)
-            .limit("its data would stay on the old node"),
+            .permanent(reason)
+            .requirement("its data would stay on the old node"),
     )
 }
 
@@ -213,10 +213,10 @@ fn check_not_shared(
     if others.is_empty() {
         return None;
     }
-    let measured = format!("pvc/{name} is also used by {}", others.join(", "));
+    let reason = format!("pvc/{name} is also used by {}", others.join(", "));
     Some(
         Rule::Claim
-            .permanent(measured)
-            .limit("only one pod may use the volume"),
+            .permanent(reason)
+            .requirement("only one pod may use the volume"),
     )
 }

@@ -199,11 +199,11 @@ fn check_member(
     if let Some(claim) =
         current_claims(situation, member).find(|claim| claim.meta.deleting.is_some())
     {
-        let measured = format!("pvc/{} is terminating", claim.meta.name);
+        let reason = format!("pvc/{} is terminating", claim.meta.name);
         return Some(
             Rule::Claim
-                .permanent(measured)
-                .limit("the member must keep its current volumes"),
+                .permanent(reason)
+                .requirement("the member must keep its current volumes"),
         );
     }
 
@@ -212,7 +212,7 @@ fn check_member(
         return Some(
             Rule::NotReady
                 .transient(format!("{member} is not ready"))
-                .limit(rule),
+                .requirement(rule),
         );
     }
 
@@ -223,20 +223,20 @@ fn check_member(
     let behind = has_rejoined(situation, member).objection()?;
     Some(
         Rule::NotReady
-            .transient(behind.measured)
-            .limit("the member must be in sync"),
+            .transient(behind.reason)
+            .requirement("the member must be in sync"),
     )
 }
 
 fn check_unused(volume: &Volume) -> Option<Objection> {
-    let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
+    let reason = format!("pv/{} is {}", volume.meta.name, volume.phase);
     if volume.phase == "Released" {
         return None;
     }
     Some(
         Rule::Volume
-            .permanent(measured)
-            .limit("only an unused volume can be deleted"),
+            .permanent(reason)
+            .requirement("only an unused volume can be deleted"),
     )
 }
 
@@ -257,7 +257,11 @@ fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
         )
     })?;
     let rule = "the running members must have all data";
-    Some(Rule::Diverged.permanent(finding.message()).limit(rule))
+    Some(
+        Rule::Diverged
+            .permanent(finding.message())
+            .requirement(rule),
+    )
 }
 
 fn check_redundant(
@@ -268,12 +272,12 @@ fn check_redundant(
     if !RetainedData::of(volume, &situation.snapshot.volumes).may_be_only_copy() {
         return None;
     }
-    let measured = contents_note(situation, member, volume);
+    let reason = contents_note(situation, member, volume);
     Some(
         Rule::Diverged
-            .permanent(measured)
-            .limit("its data must be known to exist elsewhere")
-            .hint("check that the database has all data, or back up the volume"),
+            .permanent(reason)
+            .requirement("its data must be known to exist elsewhere")
+            .fix("check that the database has all data, or back up the volume"),
     )
 }
 
@@ -392,7 +396,7 @@ pub(in crate::planner) fn check_node_stable(
         return Some(
             Rule::Node
                 .permanent("the node was deleted")
-                .limit("it must be Ready"),
+                .requirement("it must be Ready"),
         );
     };
 
@@ -401,11 +405,14 @@ pub(in crate::planner) fn check_node_stable(
         "the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its \
          old pods"
     );
-    let objection =
-        |kind, measured: String| Rule::Node.objection(kind, measured).limit(rule.as_str());
+    let objection = |kind, reason: String| {
+        Rule::Node
+            .objection(kind, reason)
+            .requirement(rule.as_str())
+    };
     if !node.is_ready() {
         return Some(
-            objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(text!(
+            objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).fix(text!(
                 "wait for it; only if its machine never returns, {}",
                 kubectl("delete node {}", &[name])
             )),
@@ -430,7 +437,7 @@ pub(in crate::planner) fn check_node_stable(
             ObjectionKind::Transient,
             format!("node/{name} has been ready for {seconds} s"),
         )
-        .hint(format!("try again in {remaining} s")),
+        .fix(format!("try again in {remaining} s")),
     )
 }
 

@@ -57,14 +57,14 @@ pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objec
         let name = &node.meta.name;
         let architecture = node.meta.labels.get("kubernetes.io/arch");
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
-            let measured = format!(
+            let reason = format!(
                 "{side} node {name} has architecture {}",
                 architecture.map_or("unknown", |word| word)
             );
             objections.push(
                 Rule::Unsupported
-                    .permanent(measured)
-                    .limit("volumes can be copied only on amd64 and arm64"),
+                    .permanent(reason)
+                    .requirement("volumes can be copied only on amd64 and arm64"),
             );
         }
     }
@@ -221,7 +221,7 @@ fn phases(
     let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
     let stopped = Phase {
         holds: eviction.undo.requires.clone(),
-        holds_after_absence: eviction.holds_after_absence.clone(),
+        holds_after_resume: eviction.holds_after_resume.clone(),
         ..downtime_phase([])
     };
     guard_sources(&mut eviction.undo, relocation);

@@ -63,14 +63,14 @@ pub(super) fn objections(
         .map(|node| node.meta.name.clone())
         .collect();
     if !others.is_empty() {
-        let measured = format!("{} could also run {}", few(&others), member.row.pod);
+        let reason = format!("{} could also run {}", few(&others), member.row.pod);
         let rule =
             format!("the scheduler chooses the node, so {name} must be the only eligible one");
         objections.push(
             Rule::OtherNode
-                .permanent(measured)
-                .limit(rule)
-                .hint("cordon the others during the migration, or omit --to"),
+                .permanent(reason)
+                .requirement(rule)
+                .fix("cordon the others during the migration, or omit --to"),
         );
     }
     objections
@@ -94,11 +94,11 @@ pub(super) fn rejected_nodes(
     }
 
     if reasons.is_empty() {
-        let measured = format!("there is no node except {}", member.node.meta.name);
+        let reason = format!("there is no node except {}", member.node.meta.name);
         return vec![
             Rule::Target
-                .permanent(measured)
-                .limit("the member needs another node"),
+                .permanent(reason)
+                .requirement("the member needs another node"),
         ];
     }
 

@@ -231,8 +231,8 @@ pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
         {
             later.holds.extend(swap.holds.clone());
             later
-                .holds_after_absence
-                .extend(swap.holds_after_absence.clone());
+                .holds_after_resume
+                .extend(swap.holds_after_resume.clone());
         }
     }
     plan
@@ -249,7 +249,7 @@ fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: 
         undo.restores = Some(pod.clone());
     }
     Phase {
-        holds_after_absence: roles_known(situation, member),
+        holds_after_resume: roles_known(situation, member),
         undo,
         ..downtime_phase([evict])
     }

@@ -101,8 +101,8 @@ fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
         .find(|finding| finding.code == Code::PrimaryRestartsEmpty)?;
     let objection = Rule::Diverged
         .permanent(finding.message())
-        .limit(finding.why.without_flags());
-    Some(objection.hint("back up the volumes of the members that are down"))
+        .requirement(finding.why.without_flags());
+    Some(objection.fix("back up the volumes of the members that are down"))
 }
 
 /// Runs all checks again, immediately before the member is taken down.
@@ -120,14 +120,14 @@ pub(in crate::planner) fn recheck(
         member.apply(relocation);
     }
     if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
-        let measured = format!(
+        let reason = format!(
             "another user has removed the taint from node/{}",
             member.node.meta.name
         );
         return vec![
             Rule::Changed
-                .permanent(measured)
-                .limit("the member must not start there again"),
+                .permanent(reason)
+                .requirement("the member must not start there again"),
         ];
     }
 
@@ -135,18 +135,18 @@ pub(in crate::planner) fn recheck(
         .stage(Stage::Swap)
         .is_some_and(|(_, relocation)| relocation.empty && !relocation.may_have_diverged);
     if was_redundant && member.row.role.value().is_none() {
-        let measured = format!("{pod_name} no longer responds");
+        let reason = format!("{pod_name} no longer responds");
         let rule = "the plan is for a member whose data can be compared";
-        return vec![Rule::History.transient(measured).limit(rule)];
+        return vec![Rule::History.transient(reason).requirement(rule)];
     }
 
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
-            let measured = format!("volumes of {pod_name} are now pinned to its node");
+            let reason = format!("volumes of {pod_name} are now pinned to its node");
             vec![
                 Rule::Volume
-                    .permanent(measured)
-                    .limit("the new node must be able to use them"),
+                    .permanent(reason)
+                    .requirement("the new node must be able to use them"),
             ]
         }
         (Ok(destination), _) => {
@@ -172,7 +172,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     Some(
         Rule::Operator
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .limit(
+            .requirement(
                 "an operator has its own procedure for moving members, and may react while the pod \
                  is down",
             ),
@@ -192,7 +192,7 @@ fn check_tolerations(
         return None;
     }
 
-    let (tolerates, measured, rule) = match to {
+    let (tolerates, reason, rule) = match to {
         Destination::Node(_) => (
             scheduling.tolerates_everything(),
             "the pods tolerate all taints",
@@ -207,7 +207,7 @@ fn check_tolerations(
     if !tolerates {
         return None;
     }
-    Some(Rule::Fence.permanent(measured).limit(rule))
+    Some(Rule::Fence.permanent(reason).requirement(rule))
 }
 
 fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
@@ -217,7 +217,7 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
         .map(|volume| {
             Rule::Ephemeral
                 .permanent(format!("volume {} is a hostPath directory", volume.name))
-                .limit("its data would stay on the old node")
+                .requirement("its data would stay on the old node")
         })
         .collect()
 }
@@ -226,11 +226,11 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     if member.row.state == PodState::Ready {
         return None;
     }
-    let measured = format!("{} is not ready", member.row.pod);
+    let reason = format!("{} is not ready", member.row.pod);
     Some(
         Rule::MovedUnready
-            .transient(measured)
-            .hint("fix it first, unless it cannot start on its current node"),
+            .transient(reason)
+            .fix("fix it first, unless it cannot start on its current node"),
     )
 }
 
@@ -253,7 +253,7 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
         && pdb.current_healthy < pdb.desired_healthy
         && !pdb.always_evicts_unready
     {
-        let measured = format!(
+        let reason = format!(
             "pdb/{} has too few healthy pods, and protects the others too",
             pdb.meta.name
         );
@@ -265,7 +265,7 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
             "let it release pods that are not ready: {}",
             kubectl(patch, &[&pdb.meta.name, &set.meta.namespace])
         );
-        return Some(Rule::Pdb.transient(measured).hint(hint));
+        return Some(Rule::Pdb.transient(reason).fix(hint));
     }
 
     let names: Vec<&str> = pdbs.iter().map(|pdb| pdb.meta.name.as_str()).collect();
@@ -280,7 +280,7 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
                 names.len(),
                 names.join(", ")
             ))
-            .limit("a pod with more than one PDB cannot be evicted"),
+            .requirement("a pod with more than one PDB cannot be evicted"),
     )
 }
 
@@ -321,7 +321,7 @@ fn check_safe_to_stop(
         };
         objection
             .under(rule)
-            .hint(switchover_hint(situation, &member.row.pod))
+            .fix(switchover_hint(situation, &member.row.pod))
     };
     may_stop(situation, member.row, how, move_kind.is_demoted_first)
         .into_iter()

@@ -132,7 +132,7 @@ fn add_taint_phase(
         timeout: REQUEST_TIMEOUT,
     };
     Phase {
-        holds_after_absence: super::roles_known(situation, member),
+        holds_after_resume: super::roles_known(situation, member),
         ..Phase::of([step])
     }
 }

@@ -50,14 +50,17 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         source_claims(situation, name)
             .filter(|claim| claim.meta.deleting.is_some())
             .map(|claim| {
-                let measured = format!(
+                let reason = format!(
                     "pvc/{} is terminating: it is deleted with its pod",
                     claim.name()
                 );
-                Rule::Claim.permanent(measured).limit(HAS_COPY).hint(text!(
-                    "{} shows how to keep its data",
-                    situation.command("status", "")
-                ))
+                Rule::Claim
+                    .permanent(reason)
+                    .requirement(HAS_COPY)
+                    .fix(text!(
+                        "{} shows how to keep its data",
+                        situation.command("status", "")
+                    ))
             }),
     );
 
@@ -71,14 +74,14 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         && situation.topology.has_manual_roles()
         && let Verdict::Fails(routed) = clients::no_writes_routed(situation, name)
     {
-        writes = Some(routed.measured);
+        writes = Some(routed.reason);
     }
 
     if let Some(why) = writes {
         objections.push(
             Rule::Clients
                 .permanent(why)
-                .limit("clients must not write to an empty member"),
+                .requirement("clients must not write to an empty member"),
         );
     }
     objections
@@ -90,7 +93,8 @@ pub(in crate::planner) fn check_other_copies(
     name: &PodName,
 ) -> Option<Objection> {
     let topology = &situation.topology;
-    let refuse = |kind, why: String| Some(Rule::CopyKept.objection(kind, why).limit(HAS_COPY));
+    let refuse =
+        |kind, why: String| Some(Rule::CopyKept.objection(kind, why).requirement(HAS_COPY));
     if !topology.is_peer_cluster() {
         let followers = topology
             .member(name)
@@ -139,7 +143,7 @@ pub(in crate::planner) fn check_other_copies(
         .objections
         .iter()
         .find(|objection| !objection.is_about(name) && objection.is_unknown())
-        .map(|objection| objection.measured.as_str());
+        .map(|objection| objection.reason.as_str());
     let critical = topology
         .findings
         .iter()
@@ -233,7 +237,12 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
         return None;
     };
     let hint = format!("data that only {name} has stays on its old volume, until `cleanup`");
-    Some(Rule::Diverged.permanent(why).limit(HAS_COPY).hint(hint))
+    Some(
+        Rule::Diverged
+            .permanent(why)
+            .requirement(HAS_COPY)
+            .fix(hint),
+    )
 }
 
 /// The data that only a member is known to have.

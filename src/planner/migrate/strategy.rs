@@ -17,21 +17,21 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
         Strategy::Reattach => {
             let refuse = |member_volume: &MemberVolume<'_>| {
                 let node = member_volume.pinned_to.as_deref().unwrap_or_default();
-                let measured = format!("{} is pinned to {node}", name(member_volume));
+                let reason = format!("{} is pinned to {node}", name(member_volume));
                 Rule::Unsupported
-                    .permanent(measured)
-                    .limit("only a volume that other nodes can use can be reattached")
-                    .hint("omit --strategy to copy it")
+                    .permanent(reason)
+                    .requirement("only a volume that other nodes can use can be reattached")
+                    .fix("omit --strategy to copy it")
             };
             member.copied().map(refuse).collect()
         }
         Strategy::Copy | Strategy::Rebuild => {
             let refuse = |member_volume: &MemberVolume<'_>| {
-                let measured = format!("{} is not pinned to a node", name(member_volume));
+                let reason = format!("{} is not pinned to a node", name(member_volume));
                 Rule::Unsupported
-                    .permanent(measured)
-                    .limit("only volumes pinned to a node can be copied or rebuilt")
-                    .hint("`migrate` without --strategy reattaches it")
+                    .permanent(reason)
+                    .requirement("only volumes pinned to a node can be copied or rebuilt")
+                    .fix("`migrate` without --strategy reattaches it")
             };
             member.reattached().map(refuse).collect()
         }

@@ -26,12 +26,12 @@ pub(super) fn choose<'a>(
                 .ok_or_else(|| {
                     let names: Vec<String> =
                         nodes.iter().map(|node| node.meta.name.clone()).collect();
-                    let measured = format!("node/{name} does not exist");
+                    let reason = format!("node/{name} does not exist");
                     vec![
                         Rule::Target
-                            .permanent(measured)
-                            .limit("the target must be a node of this cluster")
-                            .hint(format!("the nodes are {}", list(&names))),
+                            .permanent(reason)
+                            .requirement("the target must be a node of this cluster")
+                            .fix(format!("the nodes are {}", list(&names))),
                     ]
                 })?,
         ),
@@ -121,10 +121,10 @@ pub(super) fn objections(
 
 /// Refuses the member's current node as the target.
 pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
-    let measured = format!("{} is already on {}", member.row.pod, member.node.meta.name);
+    let reason = format!("{} is already on {}", member.row.pod, member.node.meta.name);
     Rule::Target
-        .permanent(measured)
-        .limit("the target must be another node")
+        .permanent(reason)
+        .requirement("the target must be another node")
 }
 
 /// Reasons why the member cannot leave its node.
@@ -136,30 +136,30 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
             if let Some(node) = &volume.pinned_to
                 && node != name
             {
-                let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
+                let reason = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
                 let rule = format!("the PV must be on {name}, where {} runs", member.row.pod);
-                objections.push(Rule::Volume.permanent(measured).limit(rule));
+                objections.push(Rule::Volume.permanent(reason).requirement(rule));
             }
         }
     }
 
     if member.volumes.is_empty() && !member.row.claims.is_empty() {
-        let measured = format!(
+        let reason = format!(
             "no PVC of {} comes from a volumeClaimTemplate",
             member.row.pod
         );
         objections.push(
             Rule::Unsupported
-                .permanent(measured)
-                .limit("only such volumes can be migrated"),
+                .permanent(reason)
+                .requirement("only such volumes can be migrated"),
         );
     } else if member.volumes.is_empty() {
-        let measured = format!("{} has no PVC", member.row.pod);
+        let reason = format!("{} has no PVC", member.row.pod);
         objections.push(
             Rule::Claim
-                .permanent(measured)
-                .limit("there must be a volume to migrate")
-                .hint(text!(
+                .permanent(reason)
+                .requirement("there must be a volume to migrate")
+                .fix(text!(
                     "use {} for pods without volumes",
                     kubectl("drain {}", &[&name])
                 )),
@@ -188,8 +188,8 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
                 that a pod has stopped";
     Rule::Node
         .transient(format!("node/{name} is NotReady{pinned_note}"))
-        .limit(rule)
-        .hint(format!(
+        .requirement(rule)
+        .fix(format!(
             "bring {name} back, or use `rebuild` if the member can resync from the others"
         ))
 }

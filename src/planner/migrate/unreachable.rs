@@ -48,7 +48,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         objections.push(
             Rule::Fence
                 .permanent(format!("the pods tolerate {OUT_OF_SERVICE_TAINT}"))
-                .limit(rule),
+                .requirement(rule),
         );
     }
 
@@ -59,12 +59,12 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 
     objections.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
-        let measured = format!(
+        let reason = format!(
             "the pods on {} are unknown ({})",
             member.node.meta.name, gap.why
         );
         let rule = "all pods that the taint deletes must be known";
-        objections.push(Rule::NotRead.unknown(measured).limit(rule));
+        objections.push(Rule::NotRead.unknown(reason).requirement(rule));
     }
     objections
 }
@@ -72,17 +72,18 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 /// Reasons why a node may still be running.
 fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
-    let objection =
-        |kind, measured: String, rule: &str| Some(Rule::Node.objection(kind, measured).limit(rule));
+    let objection = |kind, reason: String, rule: &str| {
+        Some(Rule::Node.objection(kind, reason).requirement(rule))
+    };
     let rule = "volumes are force-detached only if the node is powered off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {
-        let measured = format!(
+        let reason = format!(
             "the kubelet of {name} reports that it is not ready ({})",
             ready.reason
         );
-        return objection(ObjectionKind::Transient, measured, rule).map(|objection| {
-            objection.hint(text!(
+        return objection(ObjectionKind::Transient, reason, rule).map(|objection| {
+            objection.fix(text!(
                 "fix {name}, or power it off: {}",
                 kubectl("describe node {}", &[&name])
             ))
@@ -110,7 +111,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         return None;
     }
 
-    let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
+    let reason = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
     let rule = format!(
         "a node is considered powered off after {UNREACHABLE_SECONDS} s without a heartbeat"
     );
@@ -118,7 +119,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         "power it off, and try again in {} s",
         UNREACHABLE_SECONDS - seconds.max(0)
     );
-    objection(ObjectionKind::Transient, measured, &rule).map(|objection| objection.hint(hint))
+    objection(ObjectionKind::Transient, reason, &rule).map(|objection| objection.fix(hint))
 }
 
 /// Whether a node has sent no heartbeat since the plan was made. The times are only compared for

@@ -168,10 +168,10 @@ impl<'a> MemberVolumes<'a> {
                 .iter()
                 .find(|found| found.meta.name == node.0)
         });
-        let not_running = |measured: String| {
+        let not_running = |reason: String| {
             Rule::NotReady
-                .transient(measured)
-                .limit("only running members can be migrated")
+                .transient(reason)
+                .requirement("only running members can be migrated")
         };
         let Some(row) = row else {
             return Err(not_running(format!(
@@ -201,10 +201,10 @@ impl<'a> MemberVolumes<'a> {
                     Some((claim, volume))
                 });
             let Some((claim, volume)) = bound else {
-                let measured = format!("pvc/{name} is not bound to a PV that refers to it");
+                let reason = format!("pvc/{name} is not bound to a PV that refers to it");
                 return Err(Rule::Claim
-                    .permanent(measured)
-                    .limit("PVC and PV must refer to each other"));
+                    .permanent(reason)
+                    .requirement("PVC and PV must refer to each other"));
             };
 
             let pinned_to = situation.pinned_node(volume);

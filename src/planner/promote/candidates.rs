@@ -66,7 +66,7 @@ pub(super) fn check_replaceable(
     if transfer::applies(situation) {
         match transfer::find_leader(situation, request) {
             Ok(leader) => {
-                objections.extend(checks::check_expected(situation, Some(&leader), request))
+                objections.extend(checks::check_expected(situation, Some(&leader), request));
             }
             Err(objection) => objections.push(objection),
         }
@@ -132,7 +132,7 @@ pub fn no_replica(situation: &Situation<'_>) -> Objection {
     );
     Rule::NoReplica
         .permanent("no replica of the primary is known to be a pod of this database")
-        .hint(text!(
+        .fix(text!(
             "if one runs in another StatefulSet, join the two: {}",
             annotate
         ))
@@ -172,7 +172,7 @@ pub(super) fn check_running(situation: &Situation<'_>, to: &PodName) -> Option<O
 fn not_ready(to: &PodName, why: &str) -> Objection {
     Rule::NotReady
         .transient(format!("{to} is not ready: {why}"))
-        .limit("Services only send clients to ready pods")
+        .requirement("Services only send clients to ready pods")
 }
 
 /// The lag matters in a switchover: writes pause until the candidate has caught up.
@@ -180,7 +180,7 @@ pub(super) fn check_lag(situation: &Situation<'_>, to: &PodName) -> Option<Objec
     let unknown = |why: &str| {
         Rule::Lag
             .unknown(format!("lag of {to} unknown ({why})"))
-            .limit("unknown counts as unsafe")
+            .requirement("unknown counts as unsafe")
     };
     let Some(lag) = row_of(situation, to).and_then(|row| row.lag.as_ref()) else {
         return Some(unknown("not reported"));
@@ -191,11 +191,11 @@ pub(super) fn check_lag(situation: &Situation<'_>, to: &PodName) -> Option<Objec
         Known::Value(lag) => Some(
             Rule::Lag
                 .transient(format!("{to} is {} behind the primary", bytes(*lag)))
-                .limit(format!(
+                .requirement(format!(
                     "at most {} (--max-lag): writes pause until it has caught up",
                     bytes(limit)
                 ))
-                .hint("wait, or raise --max-lag"),
+                .fix("wait, or raise --max-lag"),
         ),
         Known::Unknown(why) => Some(unknown(why)),
     }

@@ -64,7 +64,7 @@ pub(super) fn check_expected(
         [primary] => format!("{primary} is the primary"),
         several => format!("{} are the primaries", list(several)),
     };
-    Some(Rule::ExpectedPrimary.permanent(reason).limit(format!(
+    Some(Rule::ExpectedPrimary.permanent(reason).requirement(format!(
         "the expected primary is {expected} (--expected-primary)"
     )))
 }
@@ -130,8 +130,8 @@ fn only_peers(situation: &Situation<'_>) -> Objection {
         "to move clients to another member, change the Service or proxy in front of it";
     Rule::Unsupported
         .permanent(format!("{title} has no primary: all members are peers"))
-        .limit("only a replica can be promoted")
-        .hint(
+        .requirement("only a replica can be promoted")
+        .fix(
             situation
                 .engine
                 .leader_transfer
@@ -151,17 +151,17 @@ pub(super) fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objec
         [primary] => Ok((*primary).clone()),
         [] if is_standby_cluster(situation) => Err(Rule::Unsupported
             .permanent("the StatefulSet replicates from another cluster: no member accepts writes")
-            .limit("a switchover needs a primary that accepts writes")),
+            .requirement("a switchover needs a primary that accepts writes")),
         [] => Err(Rule::NoPrimary
             .unknown("no member is known to be the primary")
-            .hint(no_primary_hint(situation))),
+            .fix(no_primary_hint(situation))),
         several => Err(Rule::TwoPrimaries
             .permanent(format!("{} accept writes", list(several)))
-            .limit(
+            .requirement(
                 "a person must decide which one to keep: each may have writes that the others do \
                  not have",
             )
-            .hint(text!(
+            .fix(text!(
                 "{} compares them, and shows the command for each choice",
                 situation.command("status", "")
             ))),
@@ -172,7 +172,7 @@ pub(super) fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objec
 pub(super) fn primary_responds(primary: &PodName) -> Objection {
     Rule::PrimaryResponds
         .permanent(format!("{primary} is the primary, and responds"))
-        .hint("run a switchover instead, without --failover: it loses no data")
+        .fix("run a switchover instead, without --failover: it loses no data")
 }
 
 fn is_standby_cluster(situation: &Situation<'_>) -> bool {
@@ -211,7 +211,7 @@ pub(in crate::planner) fn check_queried(situation: &Situation<'_>) -> Option<Obj
         .iter()
         .find_map(|member| Some((&member.pod, member.obstacle.as_ref()?)))?;
     let reason = format!("{pod} cannot be queried: {obstacle}");
-    Some(Rule::NotQueried.permanent(reason).hint(text!(
+    Some(Rule::NotQueried.permanent(reason).fix(text!(
         "see what it lacks: {}",
         situation.command("status", "")
     )))
@@ -233,8 +233,8 @@ pub(super) fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -
                     row.pod,
                     row.role.why().unwrap_or_default()
                 ))
-                .limit("a member with an unknown role may accept writes")
-                .hint(text!(
+                .requirement("a member with an unknown role may accept writes")
+                .fix(text!(
                     "{} shows how to bring it back, or to replace it",
                     situation.command("status", "")
                 ))
@@ -254,8 +254,8 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     Some(
         Rule::Owner
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .limit("the operator would revert the roles, or create a second primary")
-            .hint(fill_in(situation, switch)),
+            .requirement("the operator would revert the roles, or create a second primary")
+            .fix(fill_in(situation, switch)),
     )
 }
 
@@ -287,7 +287,7 @@ fn fill_in(situation: &Situation<'_>, command: &Text) -> Text {
 }
 
 fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objection> {
-    let measured = match rollout {
+    let reason = match rollout {
         Rollout::Complete | Rollout::Partitioned { .. } | Rollout::WaitsForDeletion { .. } => {
             return None;
         }
@@ -297,7 +297,7 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
     };
     let rule = "pods must not be replaced during a promotion";
-    Some(Rule::Rollout.transient(measured).limit(rule).hint(text!(
+    Some(Rule::Rollout.transient(reason).requirement(rule).fix(text!(
         "finish the rollout first with {}; --to-revision goes back",
         situation.command("rollout", "")
     )))

@@ -200,10 +200,10 @@ pub(in crate::planner) fn plan_routing(
 ) -> ClientRouting {
     let mut clients = ClientRouting::default();
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
-        let measured = format!("Services are unknown ({})", gap.why);
+        let reason = format!("Services are unknown ({})", gap.why);
         clients
             .objections
-            .push(Rule::Clients.unknown(measured).limit(CLIENTS_FOLLOW));
+            .push(Rule::Clients.unknown(reason).requirement(CLIENTS_FOLLOW));
         return clients;
     }
     let namespace = &situation.workload.meta.namespace;
@@ -316,8 +316,8 @@ pub(in crate::planner) fn check_route(
     let refuse = |reason: String, fix: Text| {
         Rule::Clients
             .permanent(reason)
-            .limit(CLIENTS_FOLLOW)
-            .hint(fix)
+            .requirement(CLIENTS_FOLLOW)
+            .fix(fix)
     };
     let describe = |service: &Service| {
         format!(
@@ -419,12 +419,12 @@ fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
         .filter(|(key, _)| *key != POD_NAME_LABEL);
     let (key, value) =
         others.find(|(key, value)| candidate.meta.labels.get(*key) != Some(value))?;
-    let measured = format!(
+    let reason = format!(
         "service/{} also selects {key}={value}, which {} does not have",
         service.meta.name, candidate.meta.name
     );
-    let objection = Rule::Clients.permanent(measured).limit(CLIENTS_FOLLOW);
-    Some(objection.hint(select_by_name_hint(
+    let objection = Rule::Clients.permanent(reason).requirement(CLIENTS_FOLLOW);
+    Some(objection.fix(select_by_name_hint(
         service,
         service.selector.get(POD_NAME_LABEL)?,
     )))

@@ -87,7 +87,7 @@ impl<'a> Exchange<'a> {
             ..unpromoted.clone()
         };
         unpromoted
-            .holds_after_absence
+            .holds_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
         let mut prepare = unpromoted.with(promotion.before.clone());
         prepare.undo.defers = Some(to.clone());
@@ -147,7 +147,7 @@ impl<'a> Exchange<'a> {
         if let Some(why) = &volumes.delay {
             plan.interim_notes
                 .insert(1, text!("{to} does not start again in this run ({why})"));
-            plan.absent
+            plan.left_down
                 .push(volumes.fenced_candidate(situation, situation.node_of(from)));
         } else {
             let mut demote = details.demote.clone();
@@ -247,10 +247,10 @@ pub(super) fn volumes_if_needed<'a>(
     let Some(cause) = reasons.into_iter().next() else {
         return Ok(None);
     };
-    match VolumeExchange::new(situation, primary, candidate, cause.measured) {
+    match VolumeExchange::new(situation, primary, candidate, cause.reason) {
         Ok(volumes) => Ok(Some(volumes)),
         Err(objection) => Err(Objection {
-            hint: objection.hint.or(cause.hint),
+            fix: objection.fix.or(cause.fix),
             ..objection
         }),
     }

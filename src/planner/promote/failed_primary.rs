@@ -24,7 +24,7 @@ pub(super) fn find(
                 "failover of {} is not supported",
                 situation.engine.title
             ))
-            .limit("the failed primary must not be able to return as a second primary"));
+            .requirement("the failed primary must not be able to return as a second primary"));
     };
     if let Some(primary) = situation.topology.primaries().next() {
         return Err(checks::primary_responds(&primary.pod));
@@ -34,10 +34,8 @@ pub(super) fn find(
     if unresponsive.is_empty() {
         return Err(Rule::NoPrimary
             .permanent("all members respond, and none is the primary")
-            .limit("failover needs a primary that does not respond")
-            .hint(
-                "run `promote` without --failover: it promotes only a member that has all data",
-            ));
+            .requirement("failover needs a primary that does not respond")
+            .fix("run `promote` without --failover: it promotes only a member that has all data"));
     }
     if let [only] = unresponsive.as_slice() {
         return locate(situation, only);
@@ -56,8 +54,8 @@ pub(super) fn find(
     };
     Err(Rule::Unresponsive
         .unknown(format!("{} do not respond", list(&unresponsive)))
-        .limit("each of them may be the primary, or have the newest data")
-        .hint(fix))
+        .requirement("each of them may be the primary, or have the newest data")
+        .fix(fix))
 }
 
 /// The members in range whose role is unknown.
@@ -131,7 +129,7 @@ pub(super) fn locate(
         if let Some(gap) = situation.snapshot.gap(resource) {
             return Err(Rule::NotRead
                 .unknown(format!("{noun} are unknown ({})", gap.why))
-                .limit(
+                .requirement(
                     "the volumes and the node of the former primary must be known to fence it",
                 ));
         }
@@ -141,10 +139,10 @@ pub(super) fn locate(
     if volumes.is_empty() && !situation.topology.has_failover_manager() {
         return Err(Rule::Fence
             .permanent(format!("{name} has no volume from a volumeClaimTemplate"))
-            .limit(
+            .requirement(
                 "a member without such a volume cannot be kept from starting as a second primary",
             )
-            .hint(format!(
+            .fix(format!(
                 "make sure that {name} cannot start, and manually promote the member with the most \
                  data (`status -o wide`)"
             )));
@@ -268,7 +266,7 @@ pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> 
             .unknown(format!(
                 "besides the primary {failed}, {names} cannot be reached"
             ))
-            .hint(format!(
+            .fix(format!(
                 "bring {names} back, or make sure that {names} cannot start as a primary"
             )),
     )
@@ -290,10 +288,10 @@ pub(super) fn check_sources(situation: &Situation<'_>, failed: &PodName) -> Opti
                         "{} replicates from {host}, which is not a member",
                         replica.pod
                     ))
-                    .limit(format!(
+                    .requirement(format!(
                         "that server may be the primary instead of {failed}, and it is not fenced"
                     ))
-                    .hint(
+                    .fix(
                         "scale up if the primary was scaled away, or annotate its StatefulSet \
                          (docs/databases.md); an IP address may be that of a member's former pod",
                     ),
@@ -362,7 +360,7 @@ pub(super) fn check_scaled_away(situation: &Situation<'_>, request: &Promote) ->
             .permanent(format!(
                 "{pod} may have been the primary, and was scaled away"
             ))
-            .limit("its volume may have the newest data, and it is not fenced")
-            .hint(format!("start {pod} again with `kubectl scale`")),
+            .requirement("its volume may have the newest data, and it is not fenced")
+            .fix(format!("start {pod} again with `kubectl scale`")),
     )
 }

@@ -153,7 +153,7 @@ impl Failover {
                 });
             }
             Err(why) => {
-                plan.absent.push(fence::left_down(situation, failed));
+                plan.left_down.push(fence::left_down(situation, failed));
                 if failed.node_ready {
                     plan.interim_notes
                         .push(text!("{from} does not start again in this run: {why}"));

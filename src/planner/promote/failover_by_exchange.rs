@@ -138,7 +138,7 @@ impl<'a> FailoverByExchange<'a> {
             .steps
             .extend(clients.write_test(planning, &future_server(situation, failed)));
         phases.push(attach);
-        plan.absent
+        plan.left_down
             .push(volumes.fenced_candidate(situation, failed.lost_node()));
 
         failover::guard_undo(&mut phases, parts);

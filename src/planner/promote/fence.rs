@@ -6,7 +6,7 @@ use super::failed_primary::{locate, unresponsive};
 use crate::engine::{AcceptedLoss, FailedPrimary, Rejoin, Unreplicated};
 use crate::model::{Known, NodeName, PodManagement, PodName, Rule};
 use crate::plan::{
-    AbsentMember, AppliedWhen, BoundVolume, Check, Effect, HelperVolumes, MemberIs, ObjectRef,
+    AppliedWhen, BoundVolume, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef,
     OnFailure, Phase, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::{Situation, helper};
@@ -290,10 +290,10 @@ pub(super) fn rejoin(
 }
 
 /// Describes a former primary that a plan leaves down.
-pub(super) fn left_down(situation: &Situation<'_>, failed: &FailedPrimary) -> AbsentMember {
+pub(super) fn left_down(situation: &Situation<'_>, failed: &FailedPrimary) -> DownMember {
     let lost = failed.lost_node();
     let cordoned = cordoned_node(situation, failed);
-    AbsentMember {
+    DownMember {
         pod: failed.pod.clone(),
         node: lost.or(cordoned).cloned(),
         is_cordoned: lost.is_none() && cordoned.is_some(),
@@ -349,6 +349,7 @@ mod tests {
     use super::*;
     use crate::analyze::Criteria;
     use crate::analyze::tests::build::TestCluster;
+    use crate::model::Verdict;
     use crate::plan::{Goal, RunId};
     use crate::planner::judge;
 

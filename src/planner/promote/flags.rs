@@ -108,8 +108,8 @@ fn check_max_lag(method: &Method<'_>) -> Option<Objection> {
 fn unsupported(flag: &str, need: &str, reason: String) -> Objection {
     Rule::Unsupported
         .permanent(reason)
-        .limit(format!("{flag} needs {need}"))
-        .hint(format!("omit {flag}"))
+        .requirement(format!("{flag} needs {need}"))
+        .fix(format!("omit {flag}"))
 }
 
 fn describe(method: &Method<'_>) -> &'static str {

@@ -114,19 +114,19 @@ fn check_limit(from: &PodName, loss: &DataLoss, limit_bytes: u64) -> Option<Obje
                     "{from} has {} of unreplicated data ({transactions} transactions)",
                     bytes(*size)
                 ))
-                .limit(format!(
+                .requirement(format!(
                     "at most {} may be lost (--accept-loss)",
                     bytes(limit_bytes)
                 ))
-                .hint(format!("bring {from} back, or pass --accept-loss {size}")),
+                .fix(format!("bring {from} back, or pass --accept-loss {size}")),
         ),
         Known::Unknown(why) => Some(
             Rule::Loss
                 .unknown(format!(
                     "unreplicated data on {from} cannot be measured ({why})"
                 ))
-                .limit("unknown counts as more than --accept-loss")
-                .hint(format!("bring {from} back, or pass --accept-loss any")),
+                .requirement("unknown counts as more than --accept-loss")
+                .fix(format!("bring {from} back, or pass --accept-loss any")),
         ),
     }
 }
@@ -283,7 +283,7 @@ pub(in crate::planner) fn is_loss_at_most(
             let promotion = &failover.parts.promotion;
             lost_transactions(&promotion.details.unreplicated, &promotion.objections)
         }
-        Some(Err(objection)) => Known::Unknown(objection.measured),
+        Some(Err(objection)) => Known::Unknown(objection.reason),
         Some(Ok(_)) | None => return Verdict::broken("the plan is not a failover"),
     };
     match lost {
@@ -302,8 +302,6 @@ fn lost_transactions(unreplicated: &Unreplicated, objections: &[Objection]) -> K
     if let Some(loss) = &unreplicated.loss {
         return loss.transactions.clone();
     }
-    let why = objections
-        .first()
-        .map(|objection| objection.measured.clone());
+    let why = objections.first().map(|objection| objection.reason.clone());
     Known::Unknown(why.unwrap_or_default())
 }

@@ -183,7 +183,7 @@ pub(super) fn member_server(
     let missing = || {
         Rule::NotReady
             .transient(format!("{name} has no running pod"))
-            .limit("all members must respond")
+            .requirement("all members must respond")
     };
     let pod = situation.pod(name).ok_or_else(missing)?;
     let container = situation.container(pod).ok_or_else(missing)?;
@@ -213,7 +213,7 @@ pub(super) fn why_primary_stays(
         return None;
     }
     let reasons = overrides.remaining(exchange::why_primary_stays(situation, primary, None));
-    reasons.into_iter().next().map(|why| why.measured)
+    reasons.into_iter().next().map(|why| why.reason)
 }
 
 /// The refusal of a switchover or a failover.

@@ -180,7 +180,7 @@ impl Repair {
             summary: summary(situation, to, rejoining.as_ref()),
             notes: promotion.notes.clone(),
             interim_notes: promotion.interim_notes.clone(),
-            absent: still_fenced
+            left_down: still_fenced
                 .iter()
                 .map(|fenced| fence::left_down(situation, fenced))
                 .collect(),
@@ -221,8 +221,8 @@ fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refus
     let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, situation.namespace()]);
     let objection = Rule::Node
         .transient(why)
-        .limit(format!("{pod} must be able to start"))
-        .hint(text!(
+        .requirement(format!("{pod} must be able to start"))
+        .fix(text!(
             "wait for that, or give {pod} a new volume: {}",
             rebuild
         ));
@@ -327,11 +327,11 @@ fn check_promoted(
                 "{to} was promoted by run {}, and has no running pod",
                 fencing.plan.id
             ))
-            .limit(format!(
+            .requirement(format!(
                 "{to} could start as a second primary once {} has rejoined",
                 fenced.pod
             ))
-            .hint(format!(
+            .fix(format!(
                 "first save the data of {to}, and delete its PVCs so that it is re-cloned"
             )),
     )
@@ -357,7 +357,7 @@ fn check_comparable(
                 "{} has the volumes of the old primary, whose binary log has ended",
                 fenced.pod
             ))
-            .hint(text!(
+            .fix(text!(
                 "give it a new volume, and keep the old one: {}",
                 rebuild
             )),
@@ -381,11 +381,11 @@ fn check_same_volumes(
                 "{to} has new PVCs since run {}, and may have started empty",
                 fencing.plan.id
             ))
-            .limit(format!(
+            .requirement(format!(
                 "the fenced {} may have the only copy of the data",
                 fenced.pod
             ))
-            .hint(format!(
+            .fix(format!(
                 "first check that {to} has the data, or save the data of {}",
                 fenced.pod
             )),
@@ -449,8 +449,8 @@ fn steps_without_engine(
             objections.push(
                 Rule::TwoPrimaries
                     .permanent(format!("{to} and {} both accept writes", other.pod))
-                    .limit("each may have data that the other lacks")
-                    .hint("stop the writes to one of them, save its data, and re-clone it"),
+                    .requirement("each may have data that the other lacks")
+                    .fix("stop the writes to one of them, save its data, and re-clone it"),
             );
         }
     }

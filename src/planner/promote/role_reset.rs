@@ -35,12 +35,8 @@ pub(super) fn check_roles_last<'m>(
         let several =
             (sets.len() > 1).then(|| "the members are in different StatefulSets".to_owned());
         let why = start_script(situation, set).or(several)?;
-        let measured = format!("the template of {} may set a role: {why}", set.display());
-        Some(
-            Rule::RoleUndeclared
-                .unknown(measured)
-                .hint(declare_hint(set)),
-        )
+        let reason = format!("the template of {} may set a role: {why}", set.display());
+        Some(Rule::RoleUndeclared.unknown(reason).fix(declare_hint(set)))
     };
     sets.values()
         .filter(|set| situation.topology.has_manual_roles() && !set.keeps_role())
@@ -83,7 +79,7 @@ pub(in crate::planner) fn check_persistent(
     Some(
         Rule::EmptyPrimary
             .permanent(format!("{member} has no PVC"))
-            .limit("the data of the primary must survive its pod"),
+            .requirement("the data of the primary must survive its pod"),
     )
 }
 

@@ -77,11 +77,11 @@ impl Switchover {
         if is_final {
             let roles_known = RolesHave::NoUnknownExcept(vec![from.clone(), to.clone()]);
             unpromoted
-                .holds_after_absence
+                .holds_after_resume
                 .push(Check::Roles(roles_known));
         }
         unpromoted
-            .holds_after_absence
+            .holds_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
         let mut phases = vec![
             unpromoted

@@ -136,19 +136,19 @@ pub(super) fn find_leader(
             }
             Err(Rule::NoPrimary
                 .transient("no member is known to be elected")
-                .limit(format!(
+                .requirement(format!(
                     "{} elects one by itself while a majority of its voters is up",
                     situation.engine.title
                 ))
-                .hint(status))
+                .fix(status))
         }
         [leader] if request.failover.is_some() => Err(Rule::PrimaryResponds
             .permanent(format!("{leader} is elected, and responds"))
-            .hint("omit --failover")),
+            .fix("omit --failover")),
         [leader] => Ok(leader.clone()),
         _ => Err(Rule::TwoPrimaries
             .permanent(format!("{} accept writes", list(&leaders)))
-            .hint(status)),
+            .fix(status)),
     }
 }
 
@@ -166,7 +166,7 @@ fn ask_engine(
     if to.is_some() && matches!(leader_transfer, LeaderTransfer::StepDown(_)) {
         return Err(Rule::Unsupported
             .permanent(format!("{title} cannot be told whom to elect"))
-            .hint(format!("omit --to, and {leader} steps down")));
+            .fix(format!("omit --to, and {leader} steps down")));
     }
 
     let request = TransferRequest {

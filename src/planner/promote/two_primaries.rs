@@ -87,7 +87,7 @@ impl KeepPrimary {
             found.push(
                 Rule::Diverged
                     .permanent(self.describe_loss(situation))
-                    .limit("only one primary can stay"),
+                    .requirement("only one primary can stay"),
             );
         }
         found
@@ -129,7 +129,7 @@ impl KeepPrimary {
                     .into_iter()
                     .map(irreversible),
             );
-            plan.absent.push(fence::left_down(situation, &rival));
+            plan.left_down.push(fence::left_down(situation, &rival));
             // Unlike a failover, this plan promotes nobody: it need not wait until the node is off.
             if let Some(node) = failed_primary::silent_node(situation, &rival) {
                 plan.notes.push(text!(
@@ -152,7 +152,7 @@ impl KeepPrimary {
         for objection in &attach.objections {
             plan.notes.push(text!(
                 "the replicas are not changed, and may need a `rebuild`: {}",
-                objection.measured
+                objection.reason
             ));
         }
         plan.notes.extend(attach.notes);

@@ -7,7 +7,7 @@ use crate::model::{
 };
 use crate::phrase::{Text, kubectl, quantity, text};
 use crate::plan::{
-    AbsentMember, Check, Effect, MemberIs, ObjectRef, Rebinding, ReboundClaim, Step, Undo,
+    Check, DownMember, Effect, MemberIs, ObjectRef, Rebinding, ReboundClaim, Step, Undo,
 };
 use crate::planner::Situation;
 use crate::planner::migrate::scheduling_conflicts;
@@ -90,7 +90,7 @@ impl<'a> VolumeExchange<'a> {
     ) -> Result<Self, Objection> {
         let requirement =
             format!("{primary} must get the volumes of {candidate}, because {reason}");
-        let explain = |objection: Objection| objection.limit(&requirement);
+        let explain = |objection: Objection| objection.requirement(&requirement);
         let pairs = pair_volumes(situation, primary, candidate).map_err(explain)?;
         let mut exchange = Self {
             reason,
@@ -159,7 +159,7 @@ impl<'a> VolumeExchange<'a> {
         );
         Err(Rule::Target
             .permanent(reason)
-            .hint(text!("expand it first: {}", resize)))
+            .fix(text!("expand it first: {}", resize)))
     }
 
     /// Why no node could run a member with one side of the volumes.
@@ -212,7 +212,7 @@ impl<'a> VolumeExchange<'a> {
         &self,
         situation: &Situation<'_>,
         awaited_node: Option<&NodeName>,
-    ) -> AbsentMember {
+    ) -> DownMember {
         // A member that must be rebuilt waits for no node.
         let node = if can_rejoin(situation) {
             awaited_node
@@ -222,7 +222,7 @@ impl<'a> VolumeExchange<'a> {
         let is_cordoned = node
             .and_then(|name| situation.node(name))
             .is_some_and(|node| node.is_ready() && node.unschedulable);
-        AbsentMember {
+        DownMember {
             pod: self.candidate.clone(),
             node: node.cloned(),
             is_cordoned,

@@ -81,7 +81,7 @@ fn needed_recovery(situation: &Situation<'_>) -> Result<&'static dyn Recovery, O
         Some(recovery) if situation.topology.has_lost_majority => Ok(recovery),
         Some(_) | None => Err(Rule::Changed
             .permanent("the cluster has a majority again")
-            .hint(text!("see {}", situation.command("status", "")))),
+            .fix(text!("see {}", situation.command("status", "")))),
     }
 }
 
@@ -135,8 +135,8 @@ fn check_not_ready(situation: &Situation<'_>, member: &PodName) -> Option<Object
     Some(
         Rule::Unresponsive
             .transient(format!("{member} is ready, but does not respond"))
-            .limit("it may be part of a working majority")
-            .hint(
+            .requirement("it may be part of a working majority")
+            .fix(
                 "if its node has just failed, wait a minute; if it is slow, raise --probe-timeout",
             ),
     )
@@ -168,8 +168,8 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
     Some(
         Rule::UpstreamUnknown
             .permanent(format!("the cluster also lists {}", list(&outside)))
-            .limit("members without a pod cannot be fenced, and may be the majority")
-            .hint("make sure that they cannot start"),
+            .requirement("members without a pod cannot be fenced, and may be the majority")
+            .fix("make sure that they cannot start"),
     )
 }
 
@@ -187,8 +187,8 @@ fn check_loss(discarded: &[&Position], request: &Promote) -> Option<Objection> {
                     .collect::<Vec<_>>()
                     .join("; "),
             )
-            .limit("data that may be newer is only discarded on request")
-            .hint(format!(
+            .requirement("data that may be newer is only discarded on request")
+            .fix(format!(
                 "bring {} back, or pass --accept-loss any",
                 names(discarded)
             )),
@@ -226,16 +226,16 @@ fn choose<'p>(
                 "none of {} has all data of the others",
                 names(several)
             ))
-            .limit("a person must decide which history to keep")
-            .hint("choose one with --to"),
+            .requirement("a person must decide which history to keep")
+            .fix("choose one with --to"),
     })
 }
 
-fn no_data(measured: String) -> Objection {
+fn no_data(reason: String) -> Objection {
     Rule::NoReplica
-        .permanent(measured)
-        .limit("the cluster starts from the data of one member")
-        .hint("bring a node back, or restore a backup")
+        .permanent(reason)
+        .requirement("the cluster starts from the data of one member")
+        .fix("bring a node back, or restore a backup")
 }
 
 fn names(positions: &[&Position]) -> String {

@@ -7,7 +7,7 @@ use crate::engine::{
 use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
 use crate::phrase::{Text, text};
 use crate::plan::{
-    AbsentMember, AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase,
+    AppliedWhen, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase,
     Plan, PodIs, Reversal, Step, Timeout, Undo,
 };
 use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
@@ -188,13 +188,13 @@ pub(super) fn recover(
         )
     }));
 
-    let left_out = |pod: &&PodName| AbsentMember {
+    let left_out = |pod: &&PodName| DownMember {
         pod: (*pod).clone(),
         node: None,
         is_cordoned: false,
         is_fenced: true,
     };
-    plan.absent = absent
+    plan.left_down = absent
         .iter()
         .filter(|pod| !situation.bound_volumes(pod).is_empty())
         .map(left_out)

@@ -80,28 +80,28 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
             found.push(
                 Rule::Resources
                     .permanent(format!("the template has no {name} {missing}"))
-                    .limit(rule)
-                    .hint(USE_ROLLOUT),
+                    .requirement(rule)
+                    .fix(USE_ROLLOUT),
             );
         }
 
         if let Some(limit) = limit.filter(|limit| parse_quantity(limit) < parse_quantity(request)) {
-            let measured = format!("the {name} limit would be {limit}, less than {request}");
+            let reason = format!("the {name} limit would be {limit}, less than {request}");
             found.push(
                 Rule::Resources
-                    .permanent(measured)
-                    .limit("a request cannot exceed its limit")
-                    .hint(format!("pass --{name} REQUEST:LIMIT")),
+                    .permanent(reason)
+                    .requirement("a request cannot exceed its limit")
+                    .fix(format!("pass --{name} REQUEST:LIMIT")),
             );
         }
 
         if sizes.restarts_for.contains(name) {
-            let measured = format!("the resizePolicy restarts the container for {name}");
+            let reason = format!("the resizePolicy restarts the container for {name}");
             found.push(
                 Rule::Resources
-                    .permanent(measured)
-                    .limit("members restart only in the order of roles")
-                    .hint(USE_ROLLOUT),
+                    .permanent(reason)
+                    .requirement("members restart only in the order of roles")
+                    .fix(USE_ROLLOUT),
             );
         }
     }
@@ -114,7 +114,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
     {
         let objection =
             Rule::LessMemory.permanent(format!("the memory limit of {pod} would be lower"));
-        found.push(objection.hint("lower these settings first"));
+        found.push(objection.fix("lower these settings first"));
     }
     found
 }

@@ -50,7 +50,7 @@ pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> 
         .into_iter()
         .filter_map(|claim| check_claim(situation, storage, claim))
         .collect();
-    found.dedup_by(|objection, other| objection.limit == other.limit);
+    found.dedup_by(|objection, other| objection.requirement == other.requirement);
     found
 }
 
@@ -94,7 +94,7 @@ pub(super) fn check_claim(
         // <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#recovering-from-failure-when-expanding-volumes>
         Expansion::Infeasible(_) if capacity < size && size < requested => None,
         Expansion::Infeasible(why) | Expansion::Failing(why) => {
-            let measured = format!(
+            let reason = format!(
                 "the expansion of pvc/{name} to {} has failed: {}",
                 bytes(requested),
                 clause(why)
@@ -105,9 +105,9 @@ pub(super) fn check_claim(
             );
             Some(
                 Rule::Resize
-                    .permanent(measured)
-                    .limit("the earlier expansion must succeed first")
-                    .hint(hint),
+                    .permanent(reason)
+                    .requirement("the earlier expansion must succeed first")
+                    .fix(hint),
             )
         }
         _ if size == requested => None,
@@ -119,27 +119,27 @@ pub(super) fn check_claim(
                     "pvc/{name} is being expanded to {}",
                     bytes(requested)
                 ))
-                .limit("one expansion at a time");
-            Some(objection.hint(format!("finish it with --size {}", quantity(requested))))
+                .requirement("one expansion at a time");
+            Some(objection.fix(format!("finish it with --size {}", quantity(requested))))
         }
         _ if size < capacity.max(requested) => {
-            let measured = format!(
+            let reason = format!(
                 "pvc/{name} has {}, more than {}",
                 bytes(capacity),
                 bytes(size)
             );
             Some(
                 Rule::Fit
-                    .permanent(measured)
-                    .limit("a volume cannot shrink")
-                    .hint(copy("")),
+                    .permanent(reason)
+                    .requirement("a volume cannot shrink")
+                    .fix(copy("")),
             )
         }
         // Without the permission to read classes, the dry run of the patch decides.
         _ if situation.snapshot.gap(Resource::Classes).is_some() => None,
         Expansion::Complete | Expansion::InProgress(_) | Expansion::AwaitsNode { .. } => {
             let mut classes = situation.snapshot.classes.iter();
-            let measured = format!(
+            let reason = format!(
                 "StorageClass {} does not allow expansion",
                 claim.class.as_deref().unwrap_or("\"\"")
             );
@@ -164,9 +164,9 @@ pub(super) fn check_claim(
             };
             Some(
                 Rule::Class
-                    .permanent(measured)
-                    .limit("the class must have allowVolumeExpansion")
-                    .hint(hint),
+                    .permanent(reason)
+                    .requirement("the class must have allowVolumeExpansion")
+                    .fix(hint),
             )
         }
     }
@@ -208,7 +208,7 @@ pub fn check_quotas(
             needed = needed.max(growth + if is_copy { old } else { 0 });
         }
         let needed = u64::try_from(needed).unwrap_or(u64::MAX);
-        let measured = format!("the PVCs need {} more", bytes(needed));
+        let reason = format!("the PVCs need {} more", bytes(needed));
         let rule = format!(
             "resourcequota/{} has {} left",
             quota.name,
@@ -219,9 +219,9 @@ pub fn check_quotas(
         }
         Some(
             Rule::Fit
-                .permanent(measured)
-                .limit(&rule)
-                .hint("raise the quota, or request less"),
+                .permanent(reason)
+                .requirement(&rule)
+                .fix("raise the quota, or request less"),
         )
     })
 }

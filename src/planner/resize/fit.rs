@@ -98,8 +98,8 @@ pub fn check_fit(
         if percent == 100 {
             return None;
         }
-        let measured = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
-        return Some(Rule::Fit.unknown(measured).limit(rule));
+        let reason = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
+        return Some(Rule::Fit.unknown(reason).requirement(rule));
     };
 
     let needed = (used / percent).saturating_mul(100);
@@ -115,7 +115,7 @@ pub fn check_fit(
     Some(
         Rule::Fit
             .permanent(format!("pvc/{name} has {} of data", bytes(used)))
-            .limit(&rule)
-            .hint(hint),
+            .requirement(&rule)
+            .fix(hint),
     )
 }

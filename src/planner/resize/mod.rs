@@ -128,7 +128,7 @@ pub(super) fn outline(
         for mut objection in recreation_objections(situation) {
             if is_expansion {
                 let alternative = "--only-pvcs expands the volumes without the template";
-                objection.hint = Some(match objection.hint {
+                objection.fix = Some(match objection.fix {
                     Some(hint) => text!("{}; {alternative}", hint),
                     None => alternative.into(),
                 });
@@ -153,11 +153,11 @@ pub(super) fn outline(
         && is_expansion
         && actions.is_empty()
     {
-        let measured = format!("the file system of {member} has not grown after its restart");
+        let reason = format!("the file system of {member} has not grown after its restart");
         return Err(vec![
             Rule::Resize
-                .transient(measured)
-                .limit("all volumes must have the new size"),
+                .transient(reason)
+                .requirement("all volumes must have the new size"),
         ]);
     }
 
@@ -182,8 +182,8 @@ fn check_operator(
         .filter(|owner| owner.reverts && !owner.is_gitops)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
-        .limit(format!("the operator sets {setting}"));
-    Some(objection.hint(format!(
+        .requirement(format!("the operator sets {setting}"));
+    Some(objection.fix(format!(
         "change {}",
         field(owner).unwrap_or_else(|| format!("{setting} in the operator's resource"))
     )))
@@ -204,8 +204,8 @@ fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
     Some(
         Rule::Gitops
             .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .limit(risk)
-            .hint(hint),
+            .requirement(risk)
+            .fix(hint),
     )
 }
 
@@ -217,9 +217,9 @@ fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
     if situation.workload.is_observed() {
         return None;
     }
-    let measured = "the controller has not observed the latest change";
+    let reason = "the controller has not observed the latest change";
     let rule = "the revision must be known";
-    Some(Rule::NotObserved.transient(measured).limit(rule))
+    Some(Rule::NotObserved.transient(reason).requirement(rule))
 }
 
 fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
@@ -234,18 +234,18 @@ fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
         objections.push(
             Rule::Gitops
                 .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)")
-                .limit(risk)
-                .hint("suspend all tools that apply its manifest"),
+                .requirement(risk)
+                .fix("suspend all tools that apply its manifest"),
         );
     }
 
     let finalizers = &situation.workload.meta.finalizers;
     if !finalizers.is_empty() {
-        let measured = format!("the StatefulSet has the finalizer {}", list(finalizers));
+        let reason = format!("the StatefulSet has the finalizer {}", list(finalizers));
         objections.push(
             Rule::Owner
-                .permanent(measured)
-                .limit("its controller may clean up when the StatefulSet is deleted"),
+                .permanent(reason)
+                .requirement("its controller may clean up when the StatefulSet is deleted"),
         );
     }
     objections
@@ -265,11 +265,11 @@ pub fn plan_recreation(
     now: Timestamp,
 ) -> Result<Plan, Objection> {
     if !competitors.is_empty() {
-        let measured = format!("the selector of {} matches the pods too", list(competitors));
+        let reason = format!("the selector of {} matches the pods too", list(competitors));
         let objection = Rule::Owner
-            .permanent(measured)
-            .limit("no other controller may adopt the orphaned pods or their revision");
-        return Err(objection.hint("--only-pvcs changes the volumes without the template"));
+            .permanent(reason)
+            .requirement("no other controller may adopt the orphaned pods or their revision");
+        return Err(objection.fix("--only-pvcs changes the volumes without the template"));
     }
 
     let effect =

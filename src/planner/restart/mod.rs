@@ -434,7 +434,7 @@ fn after_repairs() -> [Objection; 4] {
             "after the repairs, the only replica may restart",
         ),
     ]
-    .map(|(rule, measured)| rule.unknown(measured))
+    .map(|(rule, reason)| rule.unknown(reason))
 }
 
 /// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a
@@ -484,19 +484,19 @@ fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Object
         .iter()
         .filter_map(|(_, head)| head.owner.as_ref());
     let owner = owners.find(|owner| owner.reverts && !owner.is_gitops)?;
-    let measured = format!("managed by {} ({})", owner.title, owner.by);
+    let reason = format!("managed by {} ({})", owner.title, owner.by);
     let objection = Rule::Owner
-        .permanent(measured)
-        .limit("the operator restarts its members");
+        .permanent(reason)
+        .requirement("the operator restarts its members");
 
     Some(if restart.rolling.kind.is_rollout() {
-        objection.hint(
+        objection.fix(
             "change the template through the operator's resource; the operator then replaces the \
              pods",
         )
     } else {
         objection
-            .hint(
+            .fix(
                 owner
                     .restart
                     .clone()
@@ -600,10 +600,10 @@ fn switchover(
 
 /// The alternative to a switchover that is refused.
 fn no_switchover(primary: &Row) -> Objection {
-    let measured = format!(
+    let reason = format!(
         "a switchover from {} is refused, for the reasons above",
         primary.pod
     );
     let rule = "without one, there are no writes while the primary restarts";
-    Rule::Primary.permanent(measured).limit(rule)
+    Rule::Primary.permanent(reason).requirement(rule)
 }

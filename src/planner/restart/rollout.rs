@@ -184,19 +184,19 @@ pub(super) fn plan(
 pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
     let unheld = unheld(situation, restart);
     let of_set = |(set, head): &(&Workload, Head)| {
-        let refuse = |rule: Rule, kind, measured: &str, limit: &str| {
+        let refuse = |rule: Rule, kind, reason: &str, limit: &str| {
             Some(
-                rule.objection(kind, format!("{} {measured}", set.display()))
-                    .limit(limit),
+                rule.objection(kind, format!("{} {reason}", set.display()))
+                    .requirement(limit),
             )
         };
         let revision = &set.status.update_revision;
         if !set.is_observed() || revision.is_empty() {
-            let measured = "has a change that its controller has not observed";
+            let reason = "has a change that its controller has not observed";
             return refuse(
                 Rule::NotObserved,
                 ObjectionKind::Transient,
-                measured,
+                reason,
                 "the revision of new pods must be known",
             );
         }
@@ -211,7 +211,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             } else {
                 format!("; that revision has reached {}", list(&has_it))
             };
-            let measured = format!(
+            let reason = format!(
                 "was changed to revision {revision} by another user or controller{reached}"
             );
             let hint = text!("continue with {}", situation.command("rollout", ""));
@@ -219,10 +219,10 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
                 refuse(
                     Rule::Changed,
                     ObjectionKind::Permanent,
-                    &measured,
+                    &reason,
                     "pods are replaced only for the planned revision",
                 )?
-                .hint(hint),
+                .fix(hint),
             );
         }
         if let UpdateStrategy::Other(name) = &set.update {
@@ -254,7 +254,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
                 "set updateStrategy OnDelete and the template in {source}, or suspend its \
                  synchronization"
             );
-            return Some(objection.hint(hint));
+            return Some(objection.fix(hint));
         }
         check_same_revision(situation, restart, set)
     };
@@ -312,12 +312,12 @@ pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Opti
             })?,
         ))
     })?;
-    let measured = format!(
+    let reason = format!(
         "{} has failed since {} started with the new revision",
         failed.meta.name, canary.meta.name
     );
-    let objection = Rule::Canary.transient(measured);
-    Some(objection.hint(format!(
+    let objection = Rule::Canary.transient(reason);
+    Some(objection.fix(format!(
         "read the log of {}; --to-revision goes back",
         failed.meta.name
     )))
@@ -352,28 +352,28 @@ fn check_same_revision(
         return None;
     }
 
-    let measured = format!(
+    let reason = format!(
         "the template of {} has changed since {} started",
         set.display(),
         list(&outdated)
     );
     Some(
         Rule::Rollout
-            .permanent(measured)
-            .limit("a restart does not change the revision of a pod")
-            .hint(text!("apply it with {}", situation.command("rollout", ""))),
+            .permanent(reason)
+            .requirement("a restart does not change the revision of a pod")
+            .fix(text!("apply it with {}", situation.command("rollout", ""))),
     )
 }
 
 /// Refuses to replace a pod beside the controller.
 pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     let set = *unheld(situation, restart).first()?;
-    let measured = format!(
+    let reason = format!(
         "another user or controller reverted the update strategy of {}",
         set.display()
     );
     let rule = "its controller now replaces pods from the highest ordinal, without a switchover";
-    Some(Rule::Rollout.permanent(measured).limit(rule))
+    Some(Rule::Rollout.permanent(reason).requirement(rule))
 }
 
 /// Refuses to return to other images if a member has started with the new ones. Many databases
@@ -414,7 +414,7 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
         .into_iter()
         .filter(|pod| pod.revision() != target(restart, set).map(String::as_str));
     let upgraded: Vec<&String> = pods.filter(is_upgraded).map(|pod| &pod.meta.name).collect();
-    let measured = match upgraded[..] {
+    let reason = match upgraded[..] {
         [] => format!(
             "other images may have run with revision {}",
             list(&revert.passed)
@@ -424,7 +424,7 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
     if upgraded.is_empty() && revert.passed.is_empty() {
         return None;
     }
-    Some(Rule::Downgrade.permanent(measured))
+    Some(Rule::Downgrade.permanent(reason))
 }
 
 /// The ways out if a member does not work with the new revision, and other members still have

@@ -66,9 +66,9 @@ pub(in crate::planner) fn recheck(
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
             if is_primary(situation, row) && state != PlannedState::Primary {
-                let measured = format!("{} has become the primary", row.pod);
+                let reason = format!("{} has become the primary", row.pod);
                 let rule = "the plan is for a replica";
-                found.push(Rule::PrimaryKept.permanent(measured).limit(rule));
+                found.push(Rule::PrimaryKept.permanent(reason).requirement(rule));
             }
             // The engine's first step has changed the settings that its objections are about.
             let own = check_member(situation, row, false).into_iter();
@@ -80,7 +80,7 @@ pub(in crate::planner) fn recheck(
                     "pod/{} was deleted by another user or controller",
                     pod.name
                 ))
-                .limit("only the planned pod is restarted"),
+                .requirement("only the planned pod is restarted"),
         ),
     }
     restart.overrides.remaining(found)
@@ -104,16 +104,14 @@ pub(super) fn check_members(
         return vec![
             Rule::TwoPrimaries
                 .permanent(split.message())
-                .limit(rule)
-                .hint(hint),
+                .requirement(rule)
+                .fix(hint),
         ];
     }
 
     let check = |row: &Row| {
         let Objection {
-            kind,
-            measured: why,
-            ..
+            kind, reason: why, ..
         } = checks::is_ready(row)
             .objection()
             .or_else(|| checks::has_rejoined(situation, &row.pod).objection())?;
@@ -130,7 +128,7 @@ pub(super) fn check_members(
             Some(hint) if is_broken => hint,
             Some(_) | None => text!("wait, or find the cause with {}", status),
         };
-        Some(Rule::MemberDown.objection(kind, why).hint(hint))
+        Some(Rule::MemberDown.objection(kind, why).fix(hint))
     };
     let members = situation
         .database
@@ -159,14 +157,14 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
     if seconds == 0 || pods.filter(|pod| pod.is_ready()).count() <= set.status.available as usize {
         return None;
     }
-    let measured = format!(
+    let reason = format!(
         "a pod of statefulset/{name} has been ready for less than {seconds} s (minReadySeconds)"
     );
     Some(
         Rule::NotReady
-            .transient(measured)
-            .limit("a new pod may still fail")
-            .hint("wait, then run the command again"),
+            .transient(reason)
+            .requirement("a new pod may still fail")
+            .fix("wait, then run the command again"),
     )
 }
 
@@ -213,11 +211,11 @@ pub(super) fn check_start_script(
     };
     let is_first = row.ordinal == set.first_ordinal;
     let refuse = |why: &str| {
-        let measured = format!(
+        let reason = format!(
             "{} may restart without its role, data or clients: {why}",
             row.pod
         );
-        Rule::RoleReset.permanent(measured)
+        Rule::RoleReset.permanent(reason)
     };
     let was_primary =
         row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
@@ -245,20 +243,20 @@ pub(super) fn check_start_script(
         None if is_one_of_several => "its template may be that of the replicas".to_owned(),
         None => return None,
     };
-    Some(refuse(&why).hint(declare_hint(set)))
+    Some(refuse(&why).fix(declare_hint(set)))
 }
 
 /// Refuses a template that changes how the server starts, even if the cluster repairs members by
 /// itself: a member that has resynced outside of its PVC looks healthy.
 pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
-    let measured = "the new template may change a command, a volume, a port or the data directory";
+    let reason = "the new template may change a command, a volume, a port or the data directory";
     let objection = Rule::RoleReset
-        .permanent(measured)
-        .limit("each member must keep its data, role and clients");
+        .permanent(reason)
+        .requirement("each member must keep its data, role and clients");
     if !restart.rolling.changes_startup {
         return None;
     }
-    Some(objection.hint("check the differences above, then override, first with --canary"))
+    Some(objection.fix("check the differences above, then override, first with --canary"))
 }
 
 /// The checks of a member that is neither ready nor responds. It may be the primary, or may have
@@ -275,34 +273,34 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         let status = situation.command("status", "");
         let objection = Rule::History
             .permanent(finding.message())
-            .limit(finding.why.without_flags());
-        found.push(objection.hint(text!("{} shows what to do first", status)));
+            .requirement(finding.why.without_flags());
+        found.push(objection.fix(text!("{} shows what to do first", status)));
     }
 
     let has_primary = situation.topology.primaries().next().is_some();
     let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a \
                 clean shutdown";
     if !has_primary && let Some(objection) = check_restart(situation, &row.pod) {
-        found.push(objection.hint(hint));
+        found.push(objection.fix(hint));
     }
     if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
-        let measured = format!(
+        let reason = format!(
             "{} still confirms commits as a synchronous replica",
             row.pod
         );
-        found.push(Rule::SyncStandby.transient(measured));
+        found.push(Rule::SyncStandby.transient(reason));
     }
 
     // Without automatic failover, replicas have no votes.
     if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles())
     {
-        let measured = format!(
+        let reason = format!(
             "{} runs, but its role is unknown ({})",
             row.pod,
             row.role.why().unwrap_or_default()
         );
         let rule = "it may still serve clients, vote, or be recovering its data";
-        found.push(Rule::RoleUnconfirmed.unknown(measured).limit(rule));
+        found.push(Rule::RoleUnconfirmed.unknown(reason).requirement(rule));
     }
     found
 }

@@ -153,7 +153,7 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
         found.push(
             Rule::ToZero
                 .permanent("no replica would remain")
-                .hint("pass --to-zero"),
+                .fix("pass --to-zero"),
         );
     }
 
@@ -194,11 +194,11 @@ pub(in crate::planner) fn removal(
         situation, pod, &removal, replicas,
     ));
     if throttle.is_some() && !removal.supports_throttle {
-        let measured = format!("--throttle is not supported for {}", situation.engine.title);
+        let reason = format!("--throttle is not supported for {}", situation.engine.title);
         let objection = Rule::Unsupported
-            .permanent(measured)
-            .limit("a limit is never ignored");
-        removal.objections.push(objection.hint("omit --throttle"));
+            .permanent(reason)
+            .requirement("a limit is never ignored");
+        removal.objections.push(objection.fix("omit --throttle"));
     }
     removal
 }

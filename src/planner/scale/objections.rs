@@ -32,12 +32,12 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let primaries: Vec<&Member> = situation.topology.primaries().chain(cut_off).collect();
     let mut objections = members.check_roles_known();
     if situation.topology.has_unrelated_members(situation.workload) {
-        let measured = format!(
+        let reason = format!(
             "the members of {} report different cluster IDs",
             situation.workload.database_display()
         );
-        let objection = Rule::Clusters.permanent(measured);
-        objections.push(objection.hint(text!(
+        let objection = Rule::Clusters.permanent(reason);
+        objections.push(objection.fix(text!(
             "{} shows what to do",
             situation.command("status", "")
         )));
@@ -81,8 +81,8 @@ pub(in crate::planner) fn older_claim(name: &ClaimName) -> String {
 fn no_primary(situation: &Situation<'_>) -> Objection {
     Rule::NoPrimary
         .unknown("no member is known to be the primary")
-        .limit("the member to be removed may have the newest data")
-        .hint(text!(
+        .requirement("the member to be removed may have the newest data")
+        .fix(text!(
             "bring the primary back first; {} shows what is wrong",
             situation.command("status", "")
         ))
@@ -149,7 +149,7 @@ impl Members<'_, '_> {
             .map(|row| {
                 Rule::RoleUnconfirmed
                     .unknown(format!("role of {} unknown ({})", row.pod, why(row)))
-                    .limit(rule)
+                    .requirement(rule)
                     .about(row.pod.clone())
             });
         remaining.chain(removed).collect()
@@ -173,11 +173,11 @@ impl Members<'_, '_> {
         });
         let (other, script) =
             others.find_map(|other| Some((other, start_script(situation, other)?)))?;
-        let measured = format!(
+        let reason = format!(
             "the pods of {} may wait for {first} when they start: {script}",
             other.display()
         );
-        Some(Rule::Seeds.unknown(measured).hint(format!(
+        Some(Rule::Seeds.unknown(reason).fix(format!(
             "keep {first}, or first take its name out of that script"
         )))
     }
@@ -193,7 +193,7 @@ impl Members<'_, '_> {
             Rule::Diverged
                 .permanent(format!("{} {how}", member.pod))
                 .about(member.pod.clone())
-                .hint("save the data that you need from it first")
+                .fix("save the data that you need from it first")
         };
         removed.map(objection).collect()
     }
@@ -216,12 +216,12 @@ impl Members<'_, '_> {
                 .flat_map(|row| &row.claims)
                 .find(|claim| self.situation.predates_members(&claim.name))
         };
-        let measured = behind
+        let reason = behind
             .map(Finding::message)
             .or_else(|| Some(older_claim(&older()?.name)))?;
         let rule = "a member that may have the only copy of the data cannot be removed";
-        let objection = Rule::Diverged.permanent(measured).limit(rule);
-        Some(objection.hint("check that the other members have all data"))
+        let objection = Rule::Diverged.permanent(reason).requirement(rule);
+        Some(objection.fix("check that the other members have all data"))
     }
 
     /// The primary can only be removed last, when scaling to zero.
@@ -239,7 +239,7 @@ impl Members<'_, '_> {
         Some(
             Rule::PrimaryKept
                 .permanent(format!("{} is the primary", primary.pod))
-                .hint(self.switchover_hint(&primary.pod)),
+                .fix(self.switchover_hint(&primary.pod)),
         )
     }
 
@@ -313,9 +313,9 @@ impl Members<'_, '_> {
                 Some(Rule::LastReplica.objection(kind, "only the primary would remain"))
             }
             Needs::Replica if removes_replica => {
-                let measured = cause
+                let reason = cause
                     .unwrap_or_else(|| "no remaining replica is ready and replicates".to_owned());
-                Some(Rule::ReplicaLag.objection(kind, measured))
+                Some(Rule::ReplicaLag.objection(kind, reason))
             }
             Needs::Confirmations(needed) => {
                 let left = || {
@@ -336,8 +336,8 @@ impl Members<'_, '_> {
                 );
                 let objection = Rule::MinReplicas
                     .objection(kind, cause.unwrap_or_else(left))
-                    .limit(rule);
-                Some(objection.hint("change this setting first, or keep more replicas"))
+                    .requirement(rule);
+                Some(objection.fix("change this setting first, or keep more replicas"))
             }
             Needs::Replica | Needs::Quorum | Needs::Copy | Needs::Writable(..) => None,
         }
@@ -373,7 +373,7 @@ pub(in crate::planner) fn check_free_space(
             return vec![
                 Rule::FreeSpace
                     .unknown(why.clone())
-                    .limit(rule("the data of the removed member")),
+                    .requirement(rule("the data of the removed member")),
             ];
         }
     };
@@ -384,11 +384,11 @@ pub(in crate::planner) fn check_free_space(
         ) {
             (Known::Value(used), Some(size)) => size.saturating_sub(*used),
             (Known::Unknown(why), _) => {
-                let measured = format!("usage of pvc/{} is unknown ({why})", claim.name);
+                let reason = format!("usage of pvc/{} is unknown ({why})", claim.name);
                 return Some(
                     Rule::FreeSpace
-                        .unknown(measured)
-                        .limit(rule(&bytes(to_move))),
+                        .unknown(reason)
+                        .requirement(rule(&bytes(to_move))),
                 );
             }
             (Known::Value(_), None) => return None,
@@ -396,11 +396,11 @@ pub(in crate::planner) fn check_free_space(
         if free >= to_move {
             return None;
         }
-        let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
+        let reason = format!("pvc/{} has {} free", claim.name, bytes(free));
         Some(
             Rule::FreeSpace
-                .permanent(measured)
-                .limit(rule(&bytes(to_move))),
+                .permanent(reason)
+                .requirement(rule(&bytes(to_move))),
         )
     };
 
@@ -445,14 +445,14 @@ pub(in crate::planner) fn check_data_kept(
     let terminating = claims
         .filter(|claim| claim.phase == "Terminating")
         .map(|claim| {
-            let measured = format!(
+            let reason = format!(
                 "pvc/{} is terminating: it is deleted with its pod",
                 claim.name
             );
             Rule::Claim
-                .permanent(measured)
-                .limit("PVCs are kept unless --delete-pvcs is set")
-                .hint(text!(
+                .permanent(reason)
+                .requirement("PVCs are kept unless --delete-pvcs is set")
+                .fix(text!(
                     "{} shows how to keep its data",
                     situation.command("status", "")
                 ))
@@ -468,7 +468,11 @@ pub(in crate::planner) fn check_data_kept(
     objections.extend(terminating);
     if stops_all && let Some(finding) = situation.database.findings.iter().find(is_ephemeral) {
         let rule = "when all members stop, only the data on PVCs remains";
-        objections.push(Rule::Ephemeral.permanent(finding.message()).limit(rule));
+        objections.push(
+            Rule::Ephemeral
+                .permanent(finding.message())
+                .requirement(rule),
+        );
     }
     objections
 }
@@ -491,7 +495,7 @@ pub(in crate::planner) fn check_retention_policy(situation: &Situation<'_>) -> O
     Some(
         Rule::ClaimsDeleted
             .permanent("persistentVolumeClaimRetentionPolicy.whenScaled is Delete")
-            .hint(text!(
+            .fix(text!(
                 "keep them: {}, or delete them with --delete-pvcs",
                 retain
             )),
@@ -507,13 +511,13 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
         .filter(|owner| owner.reverts)?;
     let objection = Rule::Owner
         .permanent(format!("managed by {} ({})", owner.title, owner.by))
-        .limit("a change of the replicas would be reverted");
+        .requirement("a change of the replicas would be reverted");
     let objection = match &owner.instead {
-        _ if owner.only_grows => objection.hint(format!(
+        _ if owner.only_grows => objection.fix(format!(
             "{} can only add members: create a new, smaller cluster instead",
             owner.title
         )),
-        Some(instead) => objection.hint(format!("change {instead}")),
+        Some(instead) => objection.fix(format!("change {instead}")),
         None => objection,
     };
     Some(if owner.is_gitops {
@@ -543,7 +547,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             .any(|remaining| remaining == *row)
     });
     let being_removed = others.filter_map(|row| {
-        let measured = if row.state == PodState::Terminating {
+        let reason = if row.state == PodState::Terminating {
             format!("{} is terminating", row.pod)
         } else if row.wanted {
             return None;
@@ -554,14 +558,14 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             )
         };
         let objection = Rule::MembersChanging
-            .transient(measured)
-            .limit("members are removed one at a time");
+            .transient(reason)
+            .requirement("members are removed one at a time");
         Some(
             match situation
                 .node_of(&row.pod)
                 .filter(|node| row.state == PodState::Terminating && situation.is_silent(node))
             {
-                Some(node) => objection.hint(text!(
+                Some(node) => objection.fix(text!(
                     "only if node/{node} is off, remove the pod: {}",
                     situation.force_deletion(&row.pod).line()
                 )),
@@ -577,7 +581,7 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Pdbs) {
         let unknown = Rule::PdbKept
             .unknown(format!("PDBs are unknown ({})", gap.why))
-            .limit("every PDB must still be satisfied");
+            .requirement("every PDB must still be satisfied");
         return vec![unknown];
     }
 
@@ -608,11 +612,11 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             Some(
                 Rule::PdbKept
                     .permanent(format!("replicas would be {replicas}{others}"))
-                    .limit(format!(
+                    .requirement(format!(
                         "pdb/{} requires at least {required} healthy (minAvailable)",
                         pdb.meta.name
                     ))
-                    .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name)),
+                    .fix(format!("lower minAvailable of pdb/{} first", pdb.meta.name)),
             )
         });
     violated.collect()

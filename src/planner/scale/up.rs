@@ -313,8 +313,8 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
         let rule = "a member is added to a running cluster";
         let objection = Rule::NotReady
             .permanent("the StatefulSet has no members")
-            .limit(rule);
-        return vec![objection.hint(if situation.remaining(0).next().is_some() {
+            .requirement(rule);
+        return vec![objection.fix(if situation.remaining(0).next().is_some() {
             "make sure that its template starts no second primary or cluster, then use `kubectl \
              scale`"
         } else {
@@ -345,7 +345,7 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     found.extend(split.map(|finding| {
         Rule::Clusters
             .transient(finding.message())
-            .limit("all members must be in one cluster")
+            .requirement("all members must be in one cluster")
     }));
 
     let detached = situation
@@ -358,10 +358,10 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     let detached =
         detached.filter(|row| checks::has_rejoined(situation, &row.pod) != Verdict::Holds);
     found.extend(detached.map(|row| {
-        let measured = format!("{} takes no part in the cluster", row.pod);
+        let reason = format!("{} takes no part in the cluster", row.pod);
         Rule::NotReady
-            .transient(measured)
-            .limit("all current members must be in the cluster")
+            .transient(reason)
+            .requirement("all current members must be in the cluster")
     }));
     found
 }
@@ -389,16 +389,16 @@ fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Obj
     } else {
         situation.engine.addition.risk?
     };
-    let measured = format!("the template of {} {risk}", set.display());
+    let reason = format!("the template of {} {risk}", set.display());
     let hint = if is_one_of_several && situation.topology.has_manual_roles() {
         "scale up the StatefulSet of the replicas"
     } else {
         "check that the template adds a new member to the cluster"
     };
     let objection = Rule::NewCluster
-        .unknown(measured)
-        .limit("a new member must join the others");
-    Some(objection.hint(hint).under(Rule::SelfJoin))
+        .unknown(reason)
+        .requirement("a new member must join the others");
+    Some(objection.fix(hint).under(Rule::SelfJoin))
 }
 
 /// The reasons not to reuse or to delete the orphaned PVCs of a new member.
@@ -419,11 +419,11 @@ fn check_orphaned(
             .map_or("terminating".to_owned(), |user| {
                 format!("used by pod/{user}")
             });
-        let measured = format!("pvc/{} is {state}", busy.claim.name);
+        let reason = format!("pvc/{} is {state}", busy.claim.name);
         return Some(
             Rule::Claim
-                .transient(measured)
-                .limit("an orphaned PVC must be unused"),
+                .transient(reason)
+                .requirement("an orphaned PVC must be unused"),
         );
     }
 
@@ -436,9 +436,9 @@ fn check_orphaned(
         let older = orphaned
             .iter()
             .find(|orphan| situation.predates_members(&orphan.claim.name))?;
-        let measured = super::objections::older_claim(&older.claim.name);
+        let reason = super::objections::older_claim(&older.claim.name);
         let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-        return Some(Rule::Diverged.unknown(measured).limit(rule));
+        return Some(Rule::Diverged.unknown(reason).requirement(rule));
     }
 
     let names: Vec<String> = orphaned
@@ -446,13 +446,13 @@ fn check_orphaned(
         .map(|orphan| format!("pvc/{}", orphan.claim.name))
         .collect();
     let refuse = |kind, why: &str| {
-        let measured = format!(
+        let reason = format!(
             "{pod} would start with the old data on {}: {why}",
             list(&names)
         );
         Rule::StaleVolume
-            .objection(kind, measured)
-            .hint("pass --delete-pvcs to delete that data and give it new volumes")
+            .objection(kind, reason)
+            .fix("pass --delete-pvcs to delete that data and give it new volumes")
     };
     if situation.is_fenced(pod) {
         return Some(refuse(
@@ -495,7 +495,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
         {
             match clients::no_writes_routed(situation, pod) {
                 Verdict::Holds => return None,
-                Verdict::Fails(objection) if objection.is_unknown() => objection.measured,
+                Verdict::Fails(objection) if objection.is_unknown() => objection.reason,
                 Verdict::Fails(_) => {
                     format!("a Service for writes selects {pod}")
                 }
@@ -506,7 +506,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
         (None, Known::Unknown(why)) => format!("the members of the cluster are unknown ({why})"),
     };
     let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-    Some(Rule::CopyKept.unknown(why).limit(rule))
+    Some(Rule::CopyKept.unknown(why).requirement(rule))
 }
 
 /// Runs the safety checks of an addition again.
@@ -526,7 +526,7 @@ pub(in crate::planner) fn recheck(
         found.push(
             Rule::Rollout
                 .permanent("the pod template has changed")
-                .limit(rule),
+                .requirement(rule),
         );
     }
     found

@@ -117,7 +117,7 @@ fn blocker_notes(row: &Row) -> impl Iterator<Item = Note<'_>> {
         Safe::No(blockers) | Safe::Unknown(blockers) => blockers.as_slice(),
     };
     blockers.iter().map(|blocker| Note {
-        why: &blocker.measured,
+        why: &blocker.reason,
         next: blocker.next.as_deref(),
     })
 }

@@ -87,9 +87,9 @@ impl Installation {
             {
                 let words: Vec<&str> = line.split_whitespace().collect();
                 if line.starts_with(' ') {
-                    installation.read_detail(&words)
+                    installation.read_detail(&words);
                 } else {
-                    installation.read_object(&words)
+                    installation.read_object(&words);
                 }
             }
             installation
@@ -170,7 +170,7 @@ impl Installation {
         let set = self.sets.last_mut().unwrap();
         match *words {
             ["expect", ref facts @ ..] => {
-                self.databases.last_mut().unwrap().expected = facts.join(" ")
+                self.databases.last_mut().unwrap().expected = facts.join(" ");
             }
             ["labels", ref labels @ ..] => {
                 let metadata = json!({"labels": pairs(labels)});
@@ -181,7 +181,7 @@ impl Installation {
                 merge(set, &json!({"metadata": metadata, "spec": spec}));
             }
             ["set-labels", ref labels @ ..] => {
-                merge(&mut set["metadata"]["labels"], &pairs(labels))
+                merge(&mut set["metadata"]["labels"], &pairs(labels));
             }
             ["on-delete"] => set["spec"]["updateStrategy"] = json!({"type": "OnDelete"}),
             ["claim", volume, pvc] => {

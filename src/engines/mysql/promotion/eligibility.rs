@@ -27,15 +27,15 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(check_filters(switchover.from, switchover.primary));
     objections.extend(check_events(switchover));
     if switchover.primary.ignores_persisted_variables() {
-        let measured = format!(
+        let reason = format!(
             "persisted_globals_load is off on {}",
             switchover.from.pod.name
         );
         objections.push(
             Rule::RoleKept
-                .permanent(measured)
-                .limit("the old primary must not restart writable")
-                .hint("start the server without --persisted-globals-load=OFF"),
+                .permanent(reason)
+                .requirement("the old primary must not restart writable")
+                .fix("start the server without --persisted-globals-load=OFF"),
         );
     }
 
@@ -57,7 +57,7 @@ pub(super) fn check_gtids<'c>(
     let without_gtids = without_gtids.map(|(member, _)| {
         Rule::Settings
             .permanent(format!("GTIDs are not enabled on {}", member.pod.name))
-            .limit(rule)
+            .requirement(rule)
     });
     let by_position = by_position.map(|(member, _)| {
         Rule::Settings
@@ -65,8 +65,8 @@ pub(super) fn check_gtids<'c>(
                 "{} replicates by binary log position, not by GTID",
                 member.pod.name
             ))
-            .limit(rule)
-            .hint(
+            .requirement(rule)
+            .fix(
                 "set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB",
             )
     });
@@ -87,42 +87,44 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         let from = |channel| source_of(switchover.probed_pods, channel);
         match server.channels.as_slice() {
             [channel] if from(channel) != switchover.from.pod.name => {
-                let measured = format!(
+                let reason = format!(
                     "{name} replicates from {}, not from {}",
                     from(channel),
                     switchover.from.pod.name
                 );
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("all replicas must replicate from the primary before a switchover")
-                        .hint(switchover.from.repair_hint()),
+                        .permanent(reason)
+                        .requirement(
+                            "all replicas must replicate from the primary before a switchover",
+                        )
+                        .fix(switchover.from.repair_hint()),
                 );
             }
             [channel] if channel.delay_seconds > 0 => {
-                let measured = format!(
+                let reason = format!(
                     "{name} applies transactions with a delay of {}s",
                     channel.delay_seconds
                 );
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("replicas must not have a configured delay"),
+                        .permanent(reason)
+                        .requirement("replicas must not have a configured delay"),
                 );
             }
             [channel] if !channel.is_receiving() || !channel.is_applying() => {
-                let measured = format!("{name} does not replicate ({})", channel.state());
+                let reason = format!("{name} does not replicate ({})", channel.state());
                 let rule = "every replica must receive and apply transactions";
-                objections.push(Rule::Replicating.transient(measured).limit(rule));
+                objections.push(Rule::Replicating.transient(reason).requirement(rule));
             }
             [_] => {}
             channels => {
-                let measured = format!("{name} has {} sources", channels.len());
+                let reason = format!("{name} has {} sources", channels.len());
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("the primary must be the only source of every replica")
-                        .hint(format!(
+                        .permanent(reason)
+                        .requirement("the primary must be the only source of every replica")
+                        .fix(format!(
                             "{}; a member that has diverged needs `rebuild`",
                             switchover.from.repair_hint()
                         )),
@@ -131,12 +133,12 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         }
 
         if server.is_writable && switchover.request.exchange.is_none() {
-            let measured = format!("{name} is writable: read_only is off");
+            let reason = format!("{name} is writable: read_only is off");
             objections.push(
                 Rule::TwoPrimaries
-                    .permanent(measured)
-                    .limit("only the primary may be writable")
-                    .hint(format!("run `SET GLOBAL read_only = ON` on {name}")),
+                    .permanent(reason)
+                    .requirement("only the primary may be writable")
+                    .fix(format!("run `SET GLOBAL read_only = ON` on {name}")),
             );
         }
     }
@@ -150,16 +152,16 @@ pub(super) fn check_no_errant_transactions(
     primary: &Server,
 ) -> Option<Objection> {
     let gtids = errant_transactions(primary, server)?;
-    let measured = format!(
+    let reason = format!(
         "{} has errant transactions that the primary does not have: {gtids}",
         member.pod.name
     );
     let objection = Rule::History
-        .permanent(measured)
-        .limit("all members must have the same transactions");
+        .permanent(reason)
+        .requirement("all members must have the same transactions");
     Some(
         objection
-            .hint(
+            .fix(
                 "re-clone this replica, unless they are older than the binary log of a primary \
                  that was cloned itself",
             )
@@ -178,8 +180,8 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
     if filters.is_empty() {
         return None;
     }
-    let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
-    Some(Rule::Filters.permanent(measured))
+    let reason = format!("{} filters replication: {}", member.pod.name, few(&filters));
+    Some(Rule::Filters.permanent(reason))
 }
 
 /// Events are disabled on replicas, and stay so after a promotion.
@@ -187,14 +189,14 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
 pub(super) fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
     let from = &switchover.from.pod.name;
     let to = &switchover.request.candidate.pod.name;
-    let measured = format!(
+    let reason = format!(
         "{from} has scheduled events: {}",
         switchover.primary.events.as_ref()?
     );
-    let objection = Rule::Events.permanent(measured).limit(format!(
+    let objection = Rule::Events.permanent(reason).requirement(format!(
         "they would not run on {to}, and could still write to {from}"
     ));
-    Some(objection.hint(format!(
+    Some(objection.fix(format!(
         "run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards"
     )))
 }
@@ -210,12 +212,12 @@ pub(super) fn check_promotable(
     let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
     objections.extend(check_dns_name(&request.candidate));
     if !candidate.logs_updates() {
-        let measured =
+        let reason =
             format!("{name} does not log received transactions (log_bin, log_replica_updates)");
         objections.push(
             Rule::Settings
-                .permanent(measured)
-                .limit("the other members will replicate from its binary log"),
+                .permanent(reason)
+                .requirement("the other members will replicate from its binary log"),
         );
     }
 
@@ -226,15 +228,13 @@ pub(super) fn check_promotable(
             .zip(server.executed_gtids())
             .and_then(|(purged, executed)| purged.difference(&executed));
         if missing.is_some_and(|missing| !missing.is_empty()) {
-            let measured = format!(
+            let reason = format!(
                 "{name} has purged binary logs that {} still needs",
                 member.pod.name
             );
-            objections.push(
-                Rule::Incomplete.permanent(measured).limit(
-                    "the candidate must have all transactions that other replicas are missing",
-                ),
-            );
+            objections.push(Rule::Incomplete.permanent(reason).requirement(
+                "the candidate must have all transactions that other replicas are missing",
+            ));
         }
     }
     objections
@@ -250,7 +250,7 @@ pub(super) fn check_versions<'c>(
         return vec![
             Rule::Settings
                 .unknown("unknown candidate version")
-                .limit("unknown counts as unsafe"),
+                .requirement("unknown counts as unsafe"),
         ];
     };
 
@@ -263,11 +263,11 @@ pub(super) fn check_versions<'c>(
                 .is_some_and(|release| release[..] < [8, 0, 23][..])
     };
     if let Some((member, server)) = members.clone().find(|(_, server)| is_unsupported(server)) {
-        let measured = format!("{} runs MySQL {}", member.pod.name, server.short_version());
+        let reason = format!("{} runs MySQL {}", member.pod.name, server.short_version());
         return vec![
             Rule::Settings
-                .permanent(measured)
-                .limit("a promotion needs MySQL 8.0.23 or later"),
+                .permanent(reason)
+                .requirement("a promotion needs MySQL 8.0.23 or later"),
         ];
     }
 
@@ -278,15 +278,15 @@ pub(super) fn check_versions<'c>(
     });
     older
         .map(|(member, server)| {
-            let measured = format!(
+            let reason = format!(
                 "{} runs {}, but the candidate runs {}",
                 member.pod.name,
                 server.short_version(),
                 candidate.short_version()
             );
             Rule::Settings
-                .permanent(measured)
-                .limit("a replica must not be older than its source")
+                .permanent(reason)
+                .requirement("a replica must not be older than its source")
         })
         .collect()
 }

@@ -140,14 +140,14 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         value(primary) != value(candidate)
     });
     if let Some(name) = differs {
-        let measured = format!(
+        let reason = format!(
             "{} has another {name} than {}",
             to.pod.name, switchover.from.pod.name
         );
         objections.push(
             Rule::Settings
-                .permanent(measured)
-                .limit("each must start with the data of the other"),
+                .permanent(reason)
+                .requirement("each must start with the data of the other"),
         );
     }
     objections
@@ -268,7 +268,7 @@ fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
             (None, _) => Some(
                 Rule::Lag
                     .transient(format!("{name} still applies transactions"))
-                    .limit("positions are compared at rest"),
+                    .requirement("positions are compared at rest"),
             ),
             (Some(own), Some(other)) if own > other => Some(not_most_advanced(
                 name,

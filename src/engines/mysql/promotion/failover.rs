@@ -73,8 +73,8 @@ impl Failover<'_> {
                 "Group Replication elects a new primary by itself as long as a majority of members \
                  is online",
             )
-            .limit("a majority is online, or it is not known which members are")
-            .hint(text!(
+            .requirement("a majority is online, or it is not known which members are")
+            .fix(text!(
                 "if the group has lost its majority, {} prints the command that recovers it",
                 kubectl("stateful status", &[])
             ));
@@ -109,7 +109,7 @@ impl Failover<'_> {
 
         let name = self.candidate_name();
         let version = self.candidate.short_version();
-        let measured = if self.candidate.is_mariadb() {
+        let reason = if self.candidate.is_mariadb() {
             format!(
                 "{version} does not persist read_only, and does not seem to read option files in \
                  its data directory (the home directory of its process on {name})"
@@ -120,9 +120,9 @@ impl Failover<'_> {
             format!("{version} does not persist read_only across restarts")
         };
         let objection = Rule::RoleKept
-            .permanent(measured)
-            .limit("the failed primary must not restart writable");
-        Some(objection.hint(
+            .permanent(reason)
+            .requirement("the failed primary must not restart writable");
+        Some(objection.fix(
             "fail over manually: make sure that the failed primary cannot start; on the most \
              advanced replica, run `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the \
              others, run `CHANGE MASTER TO MASTER_HOST`",
@@ -152,7 +152,7 @@ impl Failover<'_> {
                 objections.push(
                     Rule::TwoPrimaries
                         .permanent(format!("{name} is writable: read_only is off"))
-                        .limit("only the primary may be writable"),
+                        .requirement("only the primary may be writable"),
                 );
             }
 
@@ -165,46 +165,46 @@ impl Failover<'_> {
             }
 
             let [channel] = server.channels.as_slice() else {
-                let measured = format!("{name} has {} sources", server.channels.len());
+                let reason = format!("{name} has {} sources", server.channels.len());
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("the primary must be the only source of every replica"),
+                        .permanent(reason)
+                        .requirement("the primary must be the only source of every replica"),
                 );
                 continue;
             };
 
             let source = eligibility::source_of(self.probed_pods, channel);
             if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
-                let measured = format!(
+                let reason = format!(
                     "{name} replicates from {source}, not from {}",
                     self.failed_primary.pod
                 );
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("all replicas must replicate from the failed primary"),
+                        .permanent(reason)
+                        .requirement("all replicas must replicate from the failed primary"),
                 );
             }
 
             if channel.delay_seconds > 0 {
-                let measured = format!(
+                let reason = format!(
                     "{name} applies transactions with a delay of {}s",
                     channel.delay_seconds
                 );
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("replicas must not have a configured delay"),
+                        .permanent(reason)
+                        .requirement("replicas must not have a configured delay"),
                 );
             }
 
             if !channel.is_applying() {
-                let measured = format!("{name} does not apply transactions ({})", channel.state());
+                let reason = format!("{name} does not apply transactions ({})", channel.state());
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("received transactions must be applied before the promotion"),
+                        .permanent(reason)
+                        .requirement("received transactions must be applied before the promotion"),
                 );
             }
 
@@ -229,10 +229,10 @@ impl Failover<'_> {
                     .received_and_executed_gtids()?
                     .difference(candidate_gtids)
             }) else {
-                let measured = format!(
+                let reason = format!(
                     "it is unknown whether {other} has transactions that {name} does not have"
                 );
-                return Some(Rule::NotRead.unknown(measured));
+                return Some(Rule::NotRead.unknown(reason));
             };
             (!missing.is_empty()).then(|| {
                 not_most_advanced(

@@ -38,13 +38,13 @@ pub(in crate::engines::mysql) fn repair(
                 sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))),
             );
         }
-        if let Verdict::Fails(Objection { measured: why, .. }) =
+        if let Verdict::Fails(Objection { reason: why, .. }) =
             has_all_transactions(name, None, primary, &probed_pods)
         {
             repair.objections.push(
                 Rule::Lag
                     .permanent(why)
-                    .limit("the member with all transactions must be promoted"),
+                    .requirement("the member with all transactions must be promoted"),
             );
         }
         repair.objections.extend(check_filters(to, primary));
@@ -72,10 +72,10 @@ pub(in crate::engines::mysql) fn repair(
         .find(|(_, server)| server.channels.len() == 1);
     for (member, server) in &replicas {
         let replica = &member.pod.name;
-        let refuse = |measured: String| {
+        let refuse = |reason: String| {
             Rule::Replicating
-                .permanent(measured)
-                .limit("every replica must be read-only, with one source")
+                .permanent(reason)
+                .requirement("every replica must be read-only, with one source")
         };
         match (server.channels.as_slice(), with_credentials) {
             _ if server.is_writable => {

@@ -46,30 +46,30 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 
     let mut objections = Vec::new();
     if source.is_none() {
-        let measured =
+        let reason =
             format!("{to} has no rpl_semi_sync_source_enabled: the plugin is not installed");
         let rule =
             format!("semi-synchronous replication is enabled on {from} and must stay enabled");
         objections.push(
             Rule::Settings
-                .permanent(measured)
-                .limit(rule)
-                .hint("install it as on the primary (`INSTALL PLUGIN`)"),
+                .permanent(reason)
+                .requirement(rule)
+                .fix("install it as on the primary (`INSTALL PLUGIN`)"),
         );
     }
 
     let (required, available) = ack_counts(switchover);
     if available < required {
-        let measured = format!(
+        let reason = format!(
             "{available} of {required} required replicas would acknowledge commits of {to}"
         );
         let hint =
             "set rpl_semi_sync_replica_enabled on the replicas, or require fewer acknowledgements";
         objections.push(
             Rule::Settings
-                .permanent(measured)
-                .limit("commits must not block")
-                .hint(hint),
+                .permanent(reason)
+                .requirement("commits must not block")
+                .fix(hint),
         );
     }
     objections

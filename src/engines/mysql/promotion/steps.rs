@@ -583,11 +583,11 @@ fn group_objections(probed_pods: &ProbedPods<'_>, candidate: &ProbedPod<'_>) -> 
         .is_ok_and(|server| server.own_row().is_some_and(group::is_online));
     let mut objections = Vec::new();
     if !online {
-        let measured = format!("{} is not online in its group", candidate.name());
+        let reason = format!("{} is not online in its group", candidate.name());
         objections.push(
             Rule::NotReady
-                .transient(measured)
-                .limit("only an online member can become the primary"),
+                .transient(reason)
+                .requirement("only an online member can become the primary"),
         );
     }
 
@@ -595,12 +595,12 @@ fn group_objections(probed_pods: &ProbedPods<'_>, candidate: &ProbedPod<'_>) -> 
         let why = if objection.is_unknown() {
             "the state of the group is unknown".to_owned()
         } else {
-            objection.measured
+            objection.reason
         };
         objections.push(
             Rule::QuorumKept
                 .transient(why)
-                .limit("all members must be online during a switchover"),
+                .requirement("all members must be online during a switchover"),
         );
     }
     objections

@@ -1,9 +1,9 @@
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
 use super::super::{MYSQL, server};
-use crate::engine::PlanPromotion;
+use super::METHODS;
 use crate::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    RepairRequest, SwitchoverPath,
+    FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
+    PromotionRequest, RepairRequest, SwitchoverDetails, SwitchoverPath,
 };
 use crate::engines::tests::helper_task;
 use crate::engines::tests::{allow_running, probe_stdout, recorded};
@@ -82,7 +82,7 @@ fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&'static str, &st
     promotion
         .objections
         .iter()
-        .map(|objection| (objection.rule.code(), objection.measured.as_str()))
+        .map(|objection| (objection.rule.code(), objection.reason.as_str()))
         .collect()
 }
 
@@ -295,10 +295,9 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
         ["disable semi-synchronous replication on db-1", undo_demote]
     );
     assert!(
-        semi_sync
-            .notes
-            .concat()
-            .contains("commits on db-1 wait for 1 of 2 replicas"),
+        semi_sync.notes.iter().any(|note| note
+            .without_flags()
+            .contains("commits on db-1 wait for 1 of 2 replicas")),
         "{:?}",
         semi_sync.notes
     );
@@ -309,7 +308,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
             .iter()
             .filter(|objection| objection.rule == Rule::Settings);
         objections
-            .map(|objection| objection.measured.clone())
+            .map(|objection| objection.reason.clone())
             .collect::<Vec<_>>()
     };
     let without = ["db-1 has no rpl_semi_sync_source_enabled: the plugin is not installed"];
@@ -341,7 +340,9 @@ fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
     let note = |replacement| {
         failover(without_primary(MARIA, "orphaned", replacement), None, true)
             .notes
-            .concat()
+            .iter()
+            .map(Text::without_flags)
+            .collect::<String>()
     };
     let semi_sync_source = (
         "db-1",
@@ -979,9 +980,9 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     };
     assert_eq!(judge(&state), Verdict::Holds);
     let restarted = judge(&state.replace(ALL, &applied));
-    let Verdict::Fails(Objection { kind, measured, .. }) = &restarted else {
+    let Verdict::Fails(Objection { kind, reason, .. }) = &restarted else {
         panic!("{restarted:?}");
     };
     assert_eq!(*kind, ObjectionKind::Permanent);
-    assert!(measured.contains("the data loss has grown"), "{measured}");
+    assert!(reason.contains("the data loss has grown"), "{reason}");
 }

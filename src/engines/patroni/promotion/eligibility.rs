@@ -34,8 +34,8 @@ fn check_not_paused(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<O
         .then(|| {
             Rule::Manager
                 .permanent("Patroni is paused")
-                .limit(rule)
-                .hint(hint)
+                .requirement(rule)
+                .fix(hint)
         })
         .into_iter()
         .collect()
@@ -51,11 +51,11 @@ pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
             text_or(&plan.to, "any member"),
             text_or(&plan.at, "an unknown time"),
         );
-        let measured = format!("a Patroni switchover to {to} is scheduled for {at}");
+        let reason = format!("a Patroni switchover to {to} is scheduled for {at}");
         Rule::Manager
-            .permanent(measured)
-            .limit("a new request would replace it")
-            .hint("run `patronictl flush CLUSTER switchover` first")
+            .permanent(reason)
+            .requirement("a new request would replace it")
+            .fix("run `patronictl flush CLUSTER switchover` first")
     })
 }
 
@@ -67,7 +67,7 @@ fn check_leader(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objec
         .filter(|one| one.is_leader())
         .map(|one| one.name.as_str())
         .collect();
-    let measured = match leaders.as_slice() {
+    let reason = match leaders.as_slice() {
         [one] if *one == switchover.listed_leader() => return Vec::new(),
         [] => "Patroni has no leader".to_owned(),
         others => {
@@ -80,8 +80,8 @@ fn check_leader(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objec
     };
     vec![
         Rule::PrimaryKept
-            .transient(measured)
-            .limit("the leader must be the server that accepts writes"),
+            .transient(reason)
+            .requirement("the leader must be the server that accepts writes"),
     ]
 }
 
@@ -101,21 +101,21 @@ fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Ve
             objections.push(
                 Rule::NotReady
                     .transient(format!("{name} is {state}"))
-                    .limit("all members must stream before a switchover"),
+                    .requirement("all members must stream before a switchover"),
             );
         } else if leader_timeline.is_none() || listed.timeline != leader_timeline {
             let describe = |timeline: Option<u32>| {
                 timeline.map_or_else(|| "unknown".to_owned(), |timeline| timeline.to_string())
             };
-            let measured = format!(
+            let reason = format!(
                 "{name} is on timeline {}, the leader on {}",
                 describe(listed.timeline),
                 describe(leader_timeline)
             );
             objections.push(
                 Rule::History
-                    .transient(measured)
-                    .limit("all members must be on the leader's timeline"),
+                    .transient(reason)
+                    .requirement("all members must be on the leader's timeline"),
             );
         }
     }
@@ -129,20 +129,20 @@ pub(super) fn check_promotable(
 ) -> Option<Objection> {
     match listed {
         None => {
-            let measured = format!("Patroni does not list {candidate}");
+            let reason = format!("Patroni does not list {candidate}");
             Some(
                 Rule::Manager
-                    .transient(measured)
-                    .limit("Patroni promotes only members of its cluster"),
+                    .transient(reason)
+                    .requirement("Patroni promotes only members of its cluster"),
             )
         }
         Some(listed) if listed.is_nofailover() => {
-            let measured = format!("{candidate} has the tag nofailover, or failover_priority 0");
+            let reason = format!("{candidate} has the tag nofailover, or failover_priority 0");
             Some(
                 Rule::Manager
-                    .permanent(measured)
-                    .limit("Patroni never promotes such a member")
-                    .hint("remove the tag"),
+                    .permanent(reason)
+                    .requirement("Patroni never promotes such a member")
+                    .fix("remove the tag"),
             )
         }
         Some(_) => None,
@@ -155,12 +155,12 @@ pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<
         .member(pod)
         .is_some_and(|member| member.replay_paused)
         .then(|| {
-            let measured = format!("WAL replay is paused on {pod}");
+            let reason = format!("WAL replay is paused on {pod}");
             let rule = "the candidate must replay all WAL first";
             Rule::Replicating
-                .permanent(measured)
-                .limit(rule)
-                .hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
+                .permanent(reason)
+                .requirement(rule)
+                .fix(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
         })
 }
 
@@ -181,14 +181,12 @@ fn check_sync_standby(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec
     if names.is_empty() || names.contains(&switchover.listed_candidate()) || by_server {
         return Vec::new();
     }
-    let measured = format!(
+    let reason = format!(
         "commits wait for {}, not for {}",
         names.join(", "),
         switchover.listed_candidate()
     );
-    vec![
-        Rule::Manager
-            .permanent(measured)
-            .limit("in synchronous mode, Patroni promotes only the standby that commits wait for"),
-    ]
+    vec![Rule::Manager.permanent(reason).requirement(
+        "in synchronous mode, Patroni promotes only the standby that commits wait for",
+    )]
 }

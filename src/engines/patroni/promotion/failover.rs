@@ -30,7 +30,7 @@ impl Failover<'_> {
                 "Patroni on {} cannot reach its DCS",
                 self.candidate_name()
             ))
-            .hint("restore the DCS first")
+            .fix("restore the DCS first")
         })?;
         let probed_pods = postgres::read_pods(self.answers.pods, self.answers.outputs);
         let servers = postgres::Failover::read(
@@ -76,7 +76,7 @@ impl Failover<'_> {
     /// No member may hold the leader lock: its holder may accept writes until the lock expires.
     fn check_lock_expired(&self, cluster: &ClusterView) -> Option<Objection> {
         let leader = cluster.members.iter().find(|listed| listed.is_leader())?;
-        let measured = format!("Patroni still has {} as the leader", one_line(&leader.name));
+        let reason = format!("Patroni still has {} as the leader", one_line(&leader.name));
         let rule = "the leader lock must have expired; its ttl is 30 s by default";
         let hint = if self.is_paused() {
             "wait until it has expired"
@@ -84,7 +84,12 @@ impl Failover<'_> {
             "wait until it has expired: Patroni then promotes another member itself, if it finds a \
              suitable one"
         };
-        Some(Rule::PrimaryKept.transient(measured).limit(rule).hint(hint))
+        Some(
+            Rule::PrimaryKept
+                .transient(reason)
+                .requirement(rule)
+                .fix(hint),
+        )
     }
 
     /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's

@@ -59,11 +59,11 @@ pub(super) const METHODS: PromotionMethods = PromotionMethods {
 
 fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     let Some(cluster) = &switchover.primary.cluster else {
-        let measured = format!(
+        let reason = format!(
             "Patroni on {} lists no members: its DCS does not respond",
             switchover.from.pod.name
         );
-        return Promotion::refused(vec![no_dcs(measured)]);
+        return Promotion::refused(vec![no_dcs(reason)]);
     };
     let mut objections = eligibility::objections(switchover, cluster);
     objections.extend(postgres::check_unlogged_tables(switchover.answers));
@@ -76,10 +76,10 @@ fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
         .unwrap_or_else(|objection| Promotion::refused(vec![objection]))
 }
 
-fn no_dcs(measured: String) -> Objection {
+fn no_dcs(reason: String) -> Objection {
     Rule::NotRead
-        .unknown(measured)
-        .limit("the DCS must respond: it stores the leader")
+        .unknown(reason)
+        .requirement("the DCS must respond: it stores the leader")
 }
 
 impl Switchover<'_> {

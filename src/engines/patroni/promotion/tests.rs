@@ -2,10 +2,10 @@
 //! it; in synchronous mode, commits wait for pg-2.
 
 use super::super::ENGINE;
-use crate::engine::PlanPromotion;
+use super::METHODS;
 use crate::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
-    SwitchoverPath,
+    FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
+    PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
 };
 use crate::engines::tests::{pod, probe_stdout, recorded};
 use crate::model::{Answer, Known, Pod, ProbeOutput, Verdict, Workload};
@@ -107,7 +107,7 @@ fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&str, &str)> {
     promotion
         .objections
         .iter()
-        .map(|one| (one.rule.code(), one.measured.as_str()))
+        .map(|one| (one.rule.code(), one.reason.as_str()))
         .collect()
 }
 
@@ -172,10 +172,10 @@ fn a_switchover_is_refused_for_reasons_that_patroni_checks_late_or_not_at_all() 
         promotion
             .objections
             .into_iter()
-            .map(|one| (one.rule.code(), one.measured))
+            .map(|one| (one.rule.code(), one.reason))
             .collect()
     }
-    let one = |code, measured: &str| vec![(code, measured.to_owned())];
+    let one = |code, reason: &str| vec![(code, reason.to_owned())];
     let plan = concat!(
         r#""scope": "demo", "scheduled_switchover": {"at": "2030-01-01T00:00:00+00:00", "#,
         r#""from": "pg-0", "to": "pg-2"}}"#
@@ -327,7 +327,7 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
     );
     let hint = |refused: &Promotion<_>| {
         refused.objections[0]
-            .hint
+            .fix
             .clone()
             .unwrap_or_default()
             .without_flags()

@@ -72,14 +72,14 @@ pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection>
         objections.extend(check_settings(switchover));
     }
     if switchover.primary.settings.data_directory != switchover.candidate.settings.data_directory {
-        let measured = format!(
+        let reason = format!(
             "{} has another data directory than the primary",
             switchover.request.candidate.pod.name
         );
         objections.push(
             Rule::Settings
-                .permanent(measured)
-                .limit("each must find its data on the volume of the other"),
+                .permanent(reason)
+                .requirement("each must find its data on the volume of the other"),
         );
     }
     objections
@@ -99,7 +99,7 @@ pub(super) fn check_major_version(server: &Server, other_standbys: usize) -> Opt
     Some(
         Rule::Settings
             .permanent(format!("PostgreSQL {major}"))
-            .limit("12 or later; 13 or later with several standbys"),
+            .requirement("12 or later; 13 or later with several standbys"),
     )
 }
 
@@ -113,16 +113,16 @@ fn check_sibling_lag(switchover: &Switchover<'_>) -> Vec<Objection> {
             .0
             .checked_sub(server.wal_end()?.0)
             .filter(|lag| *lag > limit)?;
-        let measured = format!("{} has not received {} of WAL", member.pod.name, bytes(lag));
+        let reason = format!("{} has not received {} of WAL", member.pod.name, bytes(lag));
         let rule = format!(
             "at most {} (--max-lag): the new primary may not have older WAL",
             bytes(limit)
         );
         Some(
             Rule::Lag
-                .transient(measured)
-                .limit(rule)
-                .hint("wait, or raise --max-lag"),
+                .transient(reason)
+                .requirement(rule)
+                .fix("wait, or raise --max-lag"),
         )
     });
     too_far.collect()
@@ -139,11 +139,11 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
     match ids {
         (Some(candidate_value), Some(other)) if candidate_value == other => {}
         (Some(_), Some(_)) => {
-            let measured = format!("system identifier of {name} differs from the primary's");
+            let reason = format!("system identifier of {name} differs from the primary's");
             objections.push(
                 Rule::Clusters
-                    .permanent(measured)
-                    .limit("the candidate must be a copy of the primary"),
+                    .permanent(reason)
+                    .requirement("the candidate must be a copy of the primary"),
             );
         }
         (_, _) => objections.push(
@@ -152,7 +152,7 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
                     "system identifier of {name} or of the primary is unknown \
                      (`pg_control_system()`)"
                 ))
-                .limit("unknown counts as unsafe"),
+                .requirement("unknown counts as unsafe"),
         ),
     }
 
@@ -170,7 +170,7 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
                     describe(candidate_timeline),
                     describe(primary_timeline)
                 ))
-                .limit("the candidate must be on the primary's timeline"),
+                .requirement("the candidate must be on the primary's timeline"),
         );
     }
     objections
@@ -190,7 +190,9 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
         objections.push(
             Rule::Replicating
                 .transient(format!("{name} is not streaming ({state})"))
-                .limit("only a streaming standby receives all WAL when the primary shuts down"),
+                .requirement(
+                    "only a streaming standby receives all WAL when the primary shuts down",
+                ),
         );
     }
 
@@ -204,14 +206,14 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
         .iter()
         .find(|(member, _)| Some(member.pod.name.as_str()) == upstream)
     {
-        let measured = format!(
+        let reason = format!(
             "{name} streams from {}, which is a standby",
             standby.pod.name
         );
         let objection = Rule::Replicating
-            .permanent(measured)
-            .limit("the candidate must stream from the primary");
-        objections.push(objection.hint(switchover.from.repair_hint()));
+            .permanent(reason)
+            .requirement("the candidate must stream from the primary");
+        objections.push(objection.fix(switchover.from.repair_hint()));
     }
     objections
 }
@@ -223,8 +225,8 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
         objections.push(
             Rule::Replicating
                 .permanent(format!("WAL replay is paused on {name}"))
-                .limit("the candidate must replay all WAL first")
-                .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
+                .requirement("the candidate must replay all WAL first")
+                .fix(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
         );
     }
 
@@ -240,12 +242,12 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
                 .permanent(format!(
                     "{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"
                 ))
-                .limit("the candidate must replay WAL without delay"),
+                .requirement("the candidate must replay WAL without delay"),
         ),
         None => objections.push(
             Rule::Replicating
                 .unknown(format!("recovery_min_apply_delay of {name} is unknown"))
-                .limit("unknown counts as unsafe"),
+                .requirement("unknown counts as unsafe"),
         ),
     }
     objections
@@ -269,7 +271,7 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
             objections.push(
                 Rule::Settings
                     .unknown(format!("{setting} of {name} is unknown"))
-                    .limit("a standby does not start with a lower value than its primary"),
+                    .requirement("a standby does not start with a lower value than its primary"),
             );
             continue;
         };
@@ -285,8 +287,8 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
                         .permanent(format!(
                             "{setting} is {candidate_value} on {name} and {value} on {other}"
                         ))
-                        .limit("a lower value than on the old primary would reject clients")
-                        .hint(format!("raise {setting} on {name} and restart it")),
+                        .requirement("a lower value than on the old primary would reject clients")
+                        .fix(format!("raise {setting} on {name} and restart it")),
                 );
             } else if value < candidate_value {
                 objections.push(
@@ -294,8 +296,8 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
                         .permanent(format!(
                             "{setting} is {value} on {other} and {candidate_value} on {name}"
                         ))
-                        .limit("a standby does not start with a lower value than its primary")
-                        .hint(format!("raise {setting} on {other} and restart it")),
+                        .requirement("a standby does not start with a lower value than its primary")
+                        .fix(format!("raise {setting} on {other} and restart it")),
                 );
             }
         }
@@ -306,7 +308,7 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
         objections.push(
             Rule::Settings
                 .permanent(format!("wal_level is minimal on {name}"))
-                .limit("replication requires wal_level = replica or logical"),
+                .requirement("replication requires wal_level = replica or logical"),
         );
     }
 
@@ -316,8 +318,8 @@ fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .permanent(format!(
                     "default_transaction_read_only is not off on {name}"
                 ))
-                .limit("writes there would fail")
-                .hint(format!(
+                .requirement("writes there would fail")
+                .fix(format!(
                     "run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload"
                 )),
         );
@@ -345,8 +347,8 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .permanent(format!(
                     "{name} allows {senders} WAL senders, {used_senders} are in use"
                 ))
-                .limit(format!("the new primary needs {future_standbys} more"))
-                .hint(format!("raise max_wal_senders on {name} and restart it")),
+                .requirement(format!("the new primary needs {future_standbys} more"))
+                .fix(format!("raise max_wal_senders on {name} and restart it")),
         );
     }
 
@@ -366,8 +368,8 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
                 .permanent(format!(
                     "{name} allows {slots} replication slots, {used} are in use"
                 ))
-                .limit(format!("the new primary needs {required} more"))
-                .hint(format!(
+                .requirement(format!("the new primary needs {required} more"))
+                .fix(format!(
                     "raise max_replication_slots on {name} and restart it"
                 )),
         );
@@ -377,7 +379,7 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
         objections.push(
             Rule::Clients
                 .permanent(format!("{name} has no DNS name"))
-                .limit("standbys need a stable name to connect to"),
+                .requirement("standbys need a stable name to connect to"),
         );
     }
 
@@ -389,11 +391,11 @@ fn check_no_backup(switchover: &Switchover<'_>) -> Vec<Objection> {
     if !switchover.primary.is_backed_up() {
         return Vec::new();
     }
-    let measured = format!("a base backup of {} is running", switchover.from.pod.name);
+    let reason = format!("a base backup of {} is running", switchover.from.pod.name);
     vec![
         Rule::Backup
-            .transient(measured)
-            .limit("the switchover would abort it"),
+            .transient(reason)
+            .requirement("the switchover would abort it"),
     ]
 }
 
@@ -416,10 +418,10 @@ fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
             .permanent(format!(
                 "synchronous_standby_names = '{setting}' matches {matching} of the future standbys"
             ))
-            .limit(format!(
+            .requirement(format!(
                 "commits would hang (synchronous standbys required: {required})"
             ))
-            .hint("change synchronous_standby_names first"),
+            .fix("change synchronous_standby_names first"),
     ]
 }
 
@@ -441,7 +443,9 @@ fn check_logical_slots(switchover: &Switchover<'_>) -> Vec<Objection> {
                 switchover.from.pod.name,
                 logical.join(", ")
             ))
-            .limit("logical slots do not move to the new primary: subscribers would miss changes"),
+            .requirement(
+                "logical slots do not move to the new primary: subscribers would miss changes",
+            ),
     ]
 }
 
@@ -464,7 +468,7 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
         return Vec::new();
     }
 
-    let measured = match backlog {
+    let reason = match backlog {
         Some(files) => format!(
             "{files} WAL files are waiting to be archived on {}",
             switchover.from.pod.name
@@ -473,12 +477,12 @@ fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
     };
     vec![
         Rule::Archive
-            .transient(measured)
-            .limit(format!(
+            .transient(reason)
+            .requirement(format!(
                 "at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives \
                  all WAL first"
             ))
-            .hint("repair archive_command first"),
+            .fix("repair archive_command first"),
     ]
 }
 

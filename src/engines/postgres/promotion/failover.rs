@@ -82,11 +82,11 @@ impl Failover<'_> {
             objections.extend(self.check_can_replicate(&member.pod.name, server));
         }
         if self.request.new_primary().host.is_none() {
-            let measured = format!("{} has no DNS name", self.candidate_name());
+            let reason = format!("{} has no DNS name", self.candidate_name());
             objections.push(
                 Rule::Clients
-                    .permanent(measured)
-                    .limit("standbys need a stable name to connect to"),
+                    .permanent(reason)
+                    .requirement("standbys need a stable name to connect to"),
             );
         }
         objections
@@ -96,8 +96,8 @@ impl Failover<'_> {
     pub(in crate::engines) fn check_most_advanced(&self) -> Vec<Objection> {
         let name = self.candidate_name();
         let Some((lsn, timeline)) = self.candidate.wal_end().zip(self.candidate.timeline()) else {
-            let measured = format!("WAL position of {name} is unknown");
-            return vec![Rule::NotRead.unknown(measured)];
+            let reason = format!("WAL position of {name} is unknown");
+            return vec![Rule::NotRead.unknown(reason)];
         };
 
         let others = self.siblings.iter().filter_map(|(member, server)| {
@@ -114,11 +114,11 @@ impl Failover<'_> {
                             "{name} has WAL up to {lsn}, {other} up to {other_lsn} (timelines \
                              {timeline}, {other_timeline})"
                         ))
-                        .limit(
+                        .requirement(
                             "promote the standby with the most WAL: this minimizes data loss and \
                              lets the others replicate from it",
                         )
-                        .hint(format!("--to {other}")),
+                        .fix(format!("--to {other}")),
                 ),
                 (_, _) => {
                     Some(Rule::NotRead.unknown(format!("WAL position of {other} is unknown")))
@@ -153,15 +153,15 @@ impl Failover<'_> {
                 && let Some(value) = number(server, *read)
                 && value < candidate_value
             {
-                let measured = format!(
+                let reason = format!(
                     "{setting} is {value} on {other} and {candidate_value} on {}",
                     self.candidate_name()
                 );
                 objections.push(
                     Rule::Settings
-                        .permanent(measured)
-                        .limit("a standby does not start with a lower value than its primary")
-                        .hint(format!("--to {other}")),
+                        .permanent(reason)
+                        .requirement("a standby does not start with a lower value than its primary")
+                        .fix(format!("--to {other}")),
                 );
             }
         }
@@ -169,14 +169,14 @@ impl Failover<'_> {
         if server.system_identifier.is_none()
             || server.system_identifier != self.candidate.system_identifier
         {
-            let measured = format!(
+            let reason = format!(
                 "system identifiers of {other} and {} do not match",
                 self.candidate_name()
             );
             objections.push(
                 Rule::Clusters
-                    .permanent(measured)
-                    .limit("all members must be copies of the same primary"),
+                    .permanent(reason)
+                    .requirement("all members must be copies of the same primary"),
             );
         }
 

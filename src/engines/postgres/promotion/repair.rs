@@ -61,13 +61,13 @@ pub(in crate::engines::postgres) fn repair(
             .objections
             .extend(upstreams.chain(check_replay_active(name, primary)));
 
-        if let Verdict::Fails(Objection { measured: why, .. }) =
+        if let Verdict::Fails(Objection { reason: why, .. }) =
             has_most_wal(name, primary, &probed_pods)
         {
             repair.objections.push(
                 Rule::Lag
                     .permanent(why)
-                    .limit("the member with the most WAL must be promoted"),
+                    .requirement("the member with the most WAL must be promoted"),
             );
         }
         let most_wal = PromotionCheck::MostWal.of(

@@ -2,11 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::promotion;
-use crate::engine::PlanPromotion;
+use super::METHODS;
 use crate::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    SwitchoverPath,
+    FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
+    PromotionRequest, SwitchoverDetails, SwitchoverPath,
 };
 use crate::engines::postgres::{ENGINE, server};
 use crate::engines::tests::{pod, probe_stdout, recorded};
@@ -351,7 +350,7 @@ fn an_archiving_backlog_is_refused_unless_overridden() {
         .find(|objection| objection.rule == Rule::Archive)
         .expect("an objection");
     assert_eq!(
-        (archive.measured.as_str(), archive.rule.allow()),
+        (archive.reason.as_str(), archive.rule.allow()),
         (
             "46 WAL files are waiting to be archived on db-0",
             Some(Allow::Downtime)

@@ -38,7 +38,7 @@ pub(in crate::engines) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> O
             .strip_suffix("end")
             .ok_or_else(|| "incomplete output".to_owned())
     });
-    let (kind, measured) = match tables {
+    let (kind, reason) = match tables {
         Ok("") => return None,
         Ok(tables) => {
             let tables: Vec<String> = tables.lines().map(answer::one_line).collect();
@@ -53,7 +53,7 @@ pub(in crate::engines) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> O
         ),
     };
     let objection = Rule::Unlogged
-        .objection(kind, measured)
-        .limit("a switchover empties all unlogged tables");
-    Some(objection.hint("keep their data with `ALTER TABLE ... SET LOGGED`"))
+        .objection(kind, reason)
+        .requirement("a switchover empties all unlogged tables");
+    Some(objection.fix("keep their data with `ALTER TABLE ... SET LOGGED`"))
 }

@@ -31,7 +31,7 @@ pub(super) fn check_detectable(primary: &Server) -> Option<Objection> {
         Some(major) => Rule::Settings.permanent(format!("PostgreSQL {major}")),
         None => Rule::Settings.unknown("the version of PostgreSQL is unknown"),
     };
-    Some(objection.limit(format!(
+    Some(objection.requirement(format!(
         "only on versions {} to {} can the candidate verify that it has all WAL of a stopped \
          primary",
         MAJORS.start(),

@@ -89,11 +89,11 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
     let mut objections = Vec::new();
     let down = view.pods_reporting_down();
     if !down.is_empty() {
-        let measured = format!("the cluster is down according to {}", few(&down));
+        let reason = format!("the cluster is down according to {}", few(&down));
         objections.push(
             Rule::Health
-                .transient(measured)
-                .limit("a majority of masters must elect the new one"),
+                .transient(reason)
+                .requirement("a majority of masters must elect the new one"),
         );
     }
 
@@ -107,17 +107,17 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
         objections.push(
             Rule::MemberDown
                 .transient(format!("{} marked as failing", few(&failing)))
-                .limit("all nodes must be healthy during a switchover"),
+                .requirement("all nodes must be healthy during a switchover"),
         );
     }
 
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
-        let measured = format!("slots are being migrated to or from {}", few(&moving));
+        let reason = format!("slots are being migrated to or from {}", few(&moving));
         objections.push(
             Rule::DataMoving
-                .transient(measured)
-                .limit("slots must not be migrated during a switchover"),
+                .transient(reason)
+                .requirement("slots must not be migrated during a switchover"),
         );
     }
 
@@ -133,7 +133,7 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
             objections.push(
                 Rule::Replicating
                     .transient(format!("{name} {state}"))
-                    .limit("the candidate must be connected to its master"),
+                    .requirement("the candidate must be connected to its master"),
             );
         }
         Some(_) => {}

@@ -97,11 +97,11 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
         .probed_pod(entry)
         .is_none_or(|probed| probed.name() == from);
     if !is_failed_primary || entry.failure_reporters.is_empty() {
-        let measured = format!(
+        let reason = format!(
             "{name} is a replica of {}, which is not failing",
             view.display_name(entry)
         );
-        return vec![Rule::TwoPrimaries.permanent(measured).limit(format!(
+        return vec![Rule::TwoPrimaries.permanent(reason).requirement(format!(
             "a replica can replace only its own master, and the failed one is {from}"
         ))];
     }
@@ -111,11 +111,11 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     objections.extend(check_majority(view));
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
-        let measured = format!("slots are being migrated to or from {}", few(&moving));
+        let reason = format!("slots are being migrated to or from {}", few(&moving));
         objections.push(
             Rule::DataMoving
-                .transient(measured)
-                .limit("slots must not be migrated during a failover"),
+                .transient(reason)
+                .requirement("slots must not be migrated during a failover"),
         );
     }
     objections
@@ -137,7 +137,7 @@ fn check_majority(view: &ClusterView<'_>) -> Option<Objection> {
     Some(
         Rule::Manager
             .permanent(format!("{voting} of {all} masters can vote"))
-            .limit("a majority of masters must elect the new one")
-            .hint(TAKEOVER_HINT),
+            .requirement("a majority of masters must elect the new one")
+            .fix(TAKEOVER_HINT),
     )
 }

@@ -37,13 +37,13 @@ fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
                 "{} runs {}",
                 member.pod.name, server.version.number
             ))
-            .limit(rule)
+            .requirement(rule)
     })
     .collect()
 }
 
 fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let measured = match switchover.primary.failover.as_deref() {
+    let reason = match switchover.primary.failover.as_deref() {
         Some("no-failover") => return Vec::new(),
         Some(state) => format!(
             "{} is already running a failover ({state})",
@@ -56,14 +56,14 @@ fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
                         "it is unknown whether {} is running a failover",
                         switchover.from.pod.name
                     ))
-                    .limit("unknown counts as unsafe"),
+                    .requirement("unknown counts as unsafe"),
             ];
         }
     };
     vec![
         Rule::Manager
-            .transient(measured)
-            .limit("only one failover can run at a time"),
+            .transient(reason)
+            .requirement("only one failover can run at a time"),
     ]
 }
 
@@ -77,7 +77,7 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             objections.push(
                 Rule::TwoPrimaries
                     .permanent(format!("{name} is a master"))
-                    .limit("only the master may be writable"),
+                    .requirement("only the master may be writable"),
             );
             continue;
         };
@@ -94,18 +94,18 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             objections.push(
                 Rule::Replicating
                     .transient(format!("{name} {state}"))
-                    .limit("all replicas must be connected during a switchover"),
+                    .requirement("all replicas must be connected during a switchover"),
             );
         } else if !master.is_some_and(|master| master.is_host(&upstream.host)) {
-            let measured = format!(
+            let reason = format!(
                 "{name} replicates from {}, not from {}",
                 upstream.host, switchover.from.pod.name
             );
             objections.push(
                 Rule::Replicating
-                    .permanent(measured)
-                    .limit("all replicas must replicate from the master before a switchover")
-                    .hint(switchover.from.repair_hint()),
+                    .permanent(reason)
+                    .requirement("all replicas must replicate from the master before a switchover")
+                    .fix(switchover.from.repair_hint()),
             );
         }
     }
@@ -120,8 +120,8 @@ pub(super) fn writable_replica(member: &MemberServer) -> Objection {
             "{} is writable (replica-read-only no)",
             member.pod.name
         ))
-        .limit("a replica would accept writes that reach no other member")
-        .hint("run `CONFIG SET replica-read-only yes` on every member, also on the master")
+        .requirement("a replica would accept writes that reach no other member")
+        .fix("run `CONFIG SET replica-read-only yes` on every member, also on the master")
 }
 
 /// Returns the candidate as its master lists it. The password is sent to that address, and any
@@ -151,7 +151,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
     let from = &switchover.from.pod.name;
     let to = &switchover.request.candidate.pod.name;
     let rule = "the master must list the candidate as online, with its replication offset";
-    let measured = match listed_candidate(switchover) {
+    let reason = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
         Some(row) if row.state == "online" => {
             return vec![Rule::NotRead.unknown(format!(
@@ -161,7 +161,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
         Some(row) => format!("{from} lists {to} as {}", row.state),
         None => format!("{from} does not list {to} exactly once, under its own address"),
     };
-    vec![Rule::Replicating.transient(measured).limit(rule)]
+    vec![Rule::Replicating.transient(reason).requirement(rule)]
 }
 
 fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -182,11 +182,11 @@ pub(super) fn check_min_replicas(
     match &candidate.min_replicas {
         Known::Value(required) if *required as usize > followers => {
             let available = count(followers, "replica");
-            let measured = format!(
+            let reason = format!(
                 "{name} requires {required} replicas for writes (min-replicas-to-write), and would \
                  have {available}"
             );
-            vec![Rule::MinReplicas.permanent(measured).limit(rule)]
+            vec![Rule::MinReplicas.permanent(reason).requirement(rule)]
         }
         Known::Value(_) => Vec::new(),
         Known::Unknown(why) => {
@@ -195,7 +195,7 @@ pub(super) fn check_min_replicas(
                     .unknown(format!(
                         "min-replicas-to-write of {name} is unknown ({why})"
                     ))
-                    .limit("unknown counts as unsafe"),
+                    .requirement("unknown counts as unsafe"),
             ]
         }
     }
@@ -212,11 +212,11 @@ pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<
         .iter()
         .filter_map(|probed| Some((probed.name(), probed.server()?)));
     let mut copies = copies.filter(|(_, server)| server.replication_id == candidate.replication_id);
-    let refuse = |measured: String, rule: &str| {
+    let refuse = |reason: String, rule: &str| {
         Rule::Durability
-            .permanent(measured)
-            .limit(rule)
-            .hint(format!("change it on {name} with `CONFIG SET`"))
+            .permanent(reason)
+            .requirement(rule)
+            .fix(format!("change it on {name} with `CONFIG SET`"))
     };
     let mut objections = Vec::new();
 
@@ -268,18 +268,18 @@ pub(super) fn check_role_saved<'m>(
         return None;
     }
 
-    let measured = format!(
+    let reason = format!(
         "{} {}",
         few(&without),
         agree(without.len(), "has no configuration file on a PVC")
     );
     Some(
         Rule::RoleUndeclared
-            .permanent(measured)
-            .limit(
+            .permanent(reason)
+            .requirement(
                 "a new pod must keep the role of its member: with the old roles, writes are lost",
             )
-            .hint("start the server with a configuration file on its volume"),
+            .fix("start the server with a configuration file on its volume"),
     )
 }
 

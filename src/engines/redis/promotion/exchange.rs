@@ -116,12 +116,12 @@ fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Obj
         Known::Value(path) => Some(
             Rule::Durability
                 .permanent(format!("{path} of {name} is not on a PVC"))
-                .limit(limit),
+                .requirement(limit),
         ),
         Known::Unknown(why) => Some(
             Rule::NotRead
                 .unknown(format!("the files of {name} are unknown ({why})"))
-                .limit(limit),
+                .requirement(limit),
         ),
     }
 }
@@ -136,14 +136,14 @@ fn check_alike(switchover: &Switchover<'_>) -> Option<Objection> {
     } else {
         return None;
     };
-    let measured = format!(
+    let reason = format!(
         "{} has {what} than {}",
         switchover.request.candidate.pod.name, switchover.from.pod.name
     );
     Some(
         Rule::Settings
-            .permanent(measured)
-            .limit("the master must load the files of the candidate"),
+            .permanent(reason)
+            .requirement("the master must load the files of the candidate"),
     )
 }
 

@@ -75,14 +75,14 @@ impl Failover<'_> {
                 .as_ref()
                 .map(|upstream| upstream.host.as_str());
             if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
-                let measured = format!(
+                let reason = format!(
                     "{} replicates from {host}, not from {}",
                     member.pod.name, self.failed_primary.pod
                 );
                 objections.push(
                     Rule::Replicating
-                        .permanent(measured)
-                        .limit("all replicas must replicate from the failed master"),
+                        .permanent(reason)
+                        .requirement("all replicas must replicate from the failed master"),
                 );
             }
         }
@@ -103,11 +103,11 @@ impl Failover<'_> {
         let name = &member.pod.name;
         let from = &self.failed_primary.pod;
         let Some(upstream) = &server.upstream else {
-            let measured = format!("{name} is a master");
+            let reason = format!("{name} is a master");
             return vec![
                 Rule::TwoPrimaries
-                    .permanent(measured)
-                    .limit("only the master may be writable"),
+                    .permanent(reason)
+                    .requirement("only the master may be writable"),
             ];
         };
 
@@ -119,15 +119,15 @@ impl Failover<'_> {
             objections.push(
                 Rule::Replicating
                     .transient(format!("{name} is syncing from {from}"))
-                    .limit("replicas must have a complete copy"),
+                    .requirement("replicas must have a complete copy"),
             );
         } else if upstream.is_up {
-            let measured = format!("{name} is still connected to {from}");
+            let reason = format!("{name} is still connected to {from}");
             objections.push(
                 Rule::PrimaryResponds
-                    .transient(measured)
-                    .limit("a failover needs a master that does not respond")
-                    .hint(
+                    .transient(reason)
+                    .requirement("a failover needs a master that does not respond")
+                    .fix(
                         "wait for repl-timeout (60 s by default); if the connection persists, the \
                          master is still running",
                     ),
@@ -142,7 +142,7 @@ impl Failover<'_> {
         others: impl Iterator<Item = (&'s MemberServer, &'s Server)>,
     ) -> Vec<Objection> {
         let name = self.candidate_name();
-        let unknown = |measured| Rule::NotRead.unknown(measured);
+        let unknown = |reason| Rule::NotRead.unknown(reason);
         // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
         if self.candidate.offset <= 1
             && !(self.candidate.has_aof
@@ -161,7 +161,7 @@ impl Failover<'_> {
                         "{name} and {other} have different replication IDs: it is unknown which \
                          one is ahead"
                     ))
-                    .hint(format!("bring {} back", self.failed_primary.pod)),
+                    .fix(format!("bring {} back", self.failed_primary.pod)),
                 ),
                 Some(true) if server.replication_id != self.candidate.replication_id => Some(
                     not_most_advanced(other, format!("{other} has more keys than {name}")),

@@ -148,23 +148,22 @@ fn check_no_other_sentinels(probed_pods: &ProbedPods<'_>) -> Option<Objection> {
         .find_map(|probed| match &probed.server()?.sentinels {
             Known::Value(0) => None,
             Known::Value(_) => {
-                let measured = format!(
+                let reason = format!(
                     "sentinels monitor {}, and do not respond to its pod",
                     probed.name()
                 );
-                let objection = Rule::OtherManager.permanent(measured).limit(rule);
+                let objection = Rule::OtherManager.permanent(reason).requirement(rule);
                 Some(
-                    objection.hint(
-                        "run `SENTINEL FAILOVER` on one of them; it can lose the last writes",
-                    ),
+                    objection
+                        .fix("run `SENTINEL FAILOVER` on one of them; it can lose the last writes"),
                 )
             }
             Known::Unknown(why) => {
-                let measured = format!(
+                let reason = format!(
                     "it is unknown whether sentinels monitor {} ({why})",
                     probed.name()
                 );
-                Some(Rule::OtherManager.unknown(measured).limit(rule))
+                Some(Rule::OtherManager.unknown(reason).requirement(rule))
             }
         })
 }

@@ -97,16 +97,16 @@ pub(in crate::engines::redis) fn repair(
 
         if !contains(master, server) {
             let replica = &member.pod.name;
-            let measured = format!(
+            let reason = format!(
                 "{replica} may have data that {name} does not have (replication IDs or offsets \
                  differ)"
             );
             let objection = Rule::Lag
-                .permanent(measured)
-                .limit("a resync replaces all data of a replica");
+                .permanent(reason)
+                .requirement("a resync replaces all data of a replica");
             repair.objections.push(
                 objection
-                    .hint(format!("promote {replica}, or discard its data"))
+                    .fix(format!("promote {replica}, or discard its data"))
                     .under(Rule::Diverged),
             );
         }

@@ -38,16 +38,16 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     objections.extend(check_priorities(&to.pod.name, failover.candidate, siblings));
     let Some((sentinel, priority)) = usable_sentinel(failover).zip(failover.candidate.priority)
     else {
-        let measured = format!(
+        let reason = format!(
             "no responding sentinel monitors {} and lists {}",
             failover.failed_primary.pod, to.pod.name
         );
         let rule = "a sentinel must run the failover";
         objections.push(
             Rule::Manager
-                .unknown(measured)
-                .limit(rule)
-                .hint("bring a sentinel back first"),
+                .unknown(reason)
+                .requirement(rule)
+                .fix("bring a sentinel back first"),
         );
         return Promotion::refused(objections);
     };
@@ -95,17 +95,16 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
         let name = probed.sentinel_name();
         for monitored in probed.sentinel_views().into_iter().flatten().flatten() {
             if monitored.failover_in_progress {
-                let measured =
-                    format!("{name} is already running a failover of {}", monitored.name);
+                let reason = format!("{name} is already running a failover of {}", monitored.name);
                 objections.push(
                     Rule::Manager
-                        .transient(measured)
-                        .limit("only one failover can run at a time"),
+                        .transient(reason)
+                        .requirement("only one failover can run at a time"),
                 );
             }
             if !failover.is_failed_primary(&monitored.master.host) {
-                let measured = format!("{name} reports {} as the master", monitored.master.host);
-                objections.push(Rule::Manager.permanent(measured).limit(format!(
+                let reason = format!("{name} reports {} as the master", monitored.master.host);
+                objections.push(Rule::Manager.permanent(reason).requirement(format!(
                     "a sentinel can replace only its own master, not {from}"
                 )));
             }

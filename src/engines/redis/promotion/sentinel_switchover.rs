@@ -52,14 +52,14 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
 
     let refuse = |mut objections: Vec<Objection>| {
         if objections.is_empty() {
-            let measured = format!(
+            let reason = format!(
                 "replica-priority of {} is unknown",
                 switchover.request.candidate.pod.name
             );
             objections.push(
                 Rule::Manager
-                    .unknown(measured)
-                    .limit("sentinels choose the new master by priority"),
+                    .unknown(reason)
+                    .requirement("sentinels choose the new master by priority"),
             );
         }
         Promotion::refused(objections)
@@ -77,11 +77,11 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
-        let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
+        let reason = format!("min-replicas-to-write of {} is unknown", from.pod.name);
         objections.push(
             Rule::MinReplicas
-                .unknown(measured)
-                .limit("it is used to stop writes"),
+                .unknown(reason)
+                .requirement("it is used to stop writes"),
         );
         return Promotion::refused(objections);
     };
@@ -146,15 +146,15 @@ fn check_no_fence_left(switchover: &Switchover<'_>) -> Option<Objection> {
     let (member, _) = switchover
         .members()
         .find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
-    let measured = format!(
+    let reason = format!(
         "{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})",
         member.pod.name
     );
     Some(
         Rule::Manager
-            .permanent(measured)
-            .limit("an earlier switchover must be repaired first")
-            .hint(switchover.from.repair_hint()),
+            .permanent(reason)
+            .requirement("an earlier switchover must be repaired first")
+            .fix(switchover.from.repair_hint()),
     )
 }
 
@@ -164,10 +164,10 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
     let from = switchover.probed_pod(switchover.from);
     for (probed, state) in sentinels(switchover) {
         let name = probed.sentinel_name();
-        let unknown = |measured: String| {
+        let unknown = |reason: String| {
             Rule::Manager
-                .unknown(measured)
-                .limit("all sentinels must agree")
+                .unknown(reason)
+                .requirement("all sentinels must agree")
         };
         let all = match state {
             Ok(all) => all,
@@ -177,32 +177,31 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
         };
         if all.is_empty() || (all.len() > 1 && probed.details.sentinel.is_some()) {
-            let measured = format!("{name} monitors {} masters", all.len());
+            let reason = format!("{name} monitors {} masters", all.len());
             objections.push(
                 Rule::Manager
-                    .permanent(measured)
-                    .limit("every sentinel must monitor exactly one master"),
+                    .permanent(reason)
+                    .requirement("every sentinel must monitor exactly one master"),
             );
             continue;
         }
 
         for monitored in all {
             if monitored.failover_in_progress {
-                let measured =
-                    format!("{name} is already running a failover of {}", monitored.name);
+                let reason = format!("{name} is already running a failover of {}", monitored.name);
                 objections.push(
                     Rule::Manager
-                        .transient(measured)
-                        .limit("only one failover can run at a time"),
+                        .transient(reason)
+                        .requirement("only one failover can run at a time"),
                 );
             }
 
             if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
-                let measured = format!("{name} reports {} as the master", monitored.master.host);
+                let reason = format!("{name} reports {} as the master", monitored.master.host);
                 objections.push(
                     Rule::Manager
-                        .transient(measured)
-                        .limit("all sentinels must report the current master"),
+                        .transient(reason)
+                        .requirement("all sentinels must report the current master"),
                 );
             }
 
@@ -214,7 +213,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
                     objections.push(
                         Rule::QuorumKept
                             .transient(why.clone())
-                            .limit("a majority of sentinels must agree"),
+                            .requirement("a majority of sentinels must agree"),
                     );
                 }
                 Known::Unknown(why) => {
@@ -245,12 +244,12 @@ pub(super) fn check_priorities<'s>(
     let mut objections = Vec::new();
     if candidate.priority == Some(0) {
         let hint = "run `CONFIG SET replica-priority 100` on it";
-        let measured = format!("replica-priority of {name} is 0");
+        let reason = format!("replica-priority of {name} is 0");
         objections.push(
             Rule::Manager
-                .permanent(measured)
-                .limit("sentinels never promote a replica with priority 0")
-                .hint(hint),
+                .permanent(reason)
+                .requirement("sentinels never promote a replica with priority 0")
+                .fix(hint),
         );
     }
 
@@ -261,14 +260,14 @@ pub(super) fn check_priorities<'s>(
             .is_some_and(|priority| (1..=first).contains(&priority))
     });
     for (member, _) in preferred_siblings {
-        let measured = format!(
+        let reason = format!(
             "replica-priority of {} is {HIGHEST_PRIORITY}",
             member.pod.name
         );
         objections.push(
             Rule::Manager
-                .permanent(measured)
-                .limit(format!("sentinels must prefer {name}")),
+                .permanent(reason)
+                .requirement(format!("sentinels must prefer {name}")),
         );
     }
     objections

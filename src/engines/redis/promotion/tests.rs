@@ -3,12 +3,12 @@
 
 use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
-use crate::engine::PlanPromotion;
+use super::METHODS;
 use crate::engine::{
-    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
-    RepairRequest, SwitchoverPath,
+    FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
+    PromotionRequest, Redirect, Rejoin, RepairDetails, RepairRequest, SwitchoverDetails,
+    SwitchoverPath,
 };
-use crate::engine::{Rejoin, RepairDetails};
 use crate::engines::tests::helper_task;
 use crate::engines::tests::probe_stdout;
 use crate::model::{
@@ -120,7 +120,7 @@ fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&'static str, &st
     promotion
         .objections
         .iter()
-        .map(|objection| (objection.rule.code(), objection.measured.as_str()))
+        .map(|objection| (objection.rule.code(), objection.reason.as_str()))
         .collect()
 }
 
@@ -167,7 +167,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
         promotion
             .objections
             .into_iter()
-            .map(|objection| (objection.rule.code(), objection.measured))
+            .map(|objection| (objection.rule.code(), objection.reason))
             .collect()
     }
     let codes = |pod, from, to| {
@@ -324,7 +324,7 @@ fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
         promotion(&outputs, "node-0", "node-1")
             .objections
             .into_iter()
-            .map(|objection| objection.measured)
+            .map(|objection| objection.reason)
             .collect::<Vec<_>>()
     };
     assert_eq!(

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
 use super::{FinalCopy, Migration};
-use crate::cluster::{ClusterError, Command, Stopwatch};
+use crate::cluster::{ClusterError, ExecRequest, Stopwatch};
 use crate::execute::SendError;
 use crate::execute::effects::network_policies;
 use crate::model::{Answer, Measure, PodName, Probe};
@@ -267,7 +267,7 @@ impl VolumeCopy<'_> {
                  $new && mv $new {file}"
             );
             let install = self.shell(&install_script);
-            let command = Command::probe(namespace, &pod, &install);
+            let command = ExecRequest::probe(namespace, &pod, &install);
             match cluster
                 .exec_with_input(&command, program, INSTALL_TIMEOUT)
                 .await
@@ -484,7 +484,7 @@ impl VolumeCopy<'_> {
             .map_err(|error| SessionError::Lost(error.to_string()))?
             + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
-        let command = Command::probe(&self.migration.workload.namespace, &pod, &probe);
+        let command = ExecRequest::probe(&self.migration.workload.namespace, &pod, &probe);
 
         let mut failed = None;
         let mut unparsed = None;

@@ -314,7 +314,7 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
         refusal
             .objections
             .iter()
-            .map(|objection| format!("{}: {}", objection.rule.code(), objection.measured))
+            .map(|objection| format!("{}: {}", objection.rule.code(), objection.reason))
             .collect::<Vec<_>>()
             .join("; ")
     };
@@ -348,7 +348,7 @@ fn a_primary_is_migrated_only_with_an_override() {
     );
     assert!(
         objection
-            .hint
+            .fix
             .clone()
             .unwrap_or_default()
             .contains("promote db"),

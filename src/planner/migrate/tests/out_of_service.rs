@@ -209,11 +209,11 @@ fn a_node_that_may_still_run_is_not_tainted() {
     .unwrap_err();
     let objection = &refused.objections[0];
     assert_eq!(
-        objection.limit,
+        objection.requirement,
         "a node is considered powered off after 60 s without a heartbeat"
     );
     assert_eq!(
-        objection.hint,
+        objection.fix,
         Some("power it off, and try again in 1 s".into())
     );
     assert_eq!(objection.rule.allow(), None, "this cannot be overridden");
@@ -274,12 +274,12 @@ fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
         .find(|objection| objection.rule.code() == "node")
         .expect("the node");
     assert_eq!(
-        source.measured,
+        source.reason,
         "node/node-3 is NotReady, and pv-2 is pinned to it"
     );
     assert!(
         source
-            .hint
+            .fix
             .as_ref()
             .is_some_and(|description| description.starts_with("bring node-3 back")),
         "{source:?}"

@@ -109,7 +109,7 @@ pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
     refusal
         .objections
         .iter()
-        .map(|objection| format!("{}: {}", objection.rule.code(), objection.measured))
+        .map(|objection| format!("{}: {}", objection.rule.code(), objection.reason))
         .collect()
 }
 

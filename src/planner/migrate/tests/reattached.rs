@@ -23,7 +23,7 @@ fn why(change: impl FnOnce(&mut TestCluster)) -> String {
         Verdict::Holds => "holds".to_owned(),
         Verdict::Fails(Objection {
             kind: ObjectionKind::Transient,
-            measured: why,
+            reason: why,
             measure,
             ..
         }) => {
@@ -32,10 +32,10 @@ fn why(change: impl FnOnce(&mut TestCluster)) -> String {
         }
         Verdict::Fails(Objection {
             kind: ObjectionKind::Unknown,
-            measured: why,
+            reason: why,
             ..
         }) => format!("unknown: {why}"),
-        Verdict::Fails(Objection { measured: why, .. }) => format!("broken: {why}"),
+        Verdict::Fails(Objection { reason: why, .. }) => format!("broken: {why}"),
     }
 }
 

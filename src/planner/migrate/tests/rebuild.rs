@@ -116,7 +116,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         let objection = refused
             .objections
             .iter()
-            .find(|objection| objection.measured.contains(description))
+            .find(|objection| objection.reason.contains(description))
             .expect(name);
         assert_eq!(
             objection.rule.allow().is_none(),
