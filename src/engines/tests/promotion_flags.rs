@@ -42,7 +42,7 @@ fn every_flag_is_honoured_or_refused_by_every_method() {
 
 #[test]
 fn an_order_that_the_engine_cannot_take_is_refused() {
-    for (engine, to, always) in [("mariadb", "db-1", "yes"), ("patroni", "pg-1", "refused")] {
+    for (engine, to, always) in [("mariadb", "db-1", "yes"), ("patroni", "pg-2", "refused")] {
         let mut case = Case::new(&healthy(engine), Some(to)).with_write_service();
         case.plan().expect("a plan without flags");
         case.request.path = SwitchoverPath::Safe;
@@ -69,7 +69,8 @@ fn row(name: &str, cells: [&str; 9]) -> String {
 /// Adds a flag to a request that has a plan without it, and names the effect.
 type Flag = fn(Case) -> &'static str;
 
-/// `--allow` is not among them: it asks for nothing, and `Method::plan` applies it to all objections.
+/// `--allow` is not among them: it asks for nothing, and `Method::plan` applies it to all
+/// objections.
 const FLAGS: [(&str, Flag); 9] = [
     ("to", |mut case| {
         let to = case.to.get_or_insert(case.snapshot.pods[1].name()).clone();
@@ -227,6 +228,7 @@ fn cases() -> Vec<Case> {
     primary["flush_lsn"] = json!("0/5053000");
     let mut orphan = state(1);
     orphan["wal_receiver"] = Value::Null;
+    orphan["replay_idle"] = json!(true);
     orphan["primary_host"] = json!("db-0.db");
 
     let lagging = postgres([&primary, &state(1), &state(2)]);
