@@ -56,7 +56,7 @@ book: ## the documentation as a website, in target/book
 	@scripts/tool mdbook build
 
 dist: ## the release archive of this machine's platform and the krew manifest, in dist
-	@scripts/dist
+	@PROFILE=$${PROFILE:-dist} scripts/dist
 
 clean-cluster: ## stop every cluster and remove its data; caches stay
 	@$(CLUSTER) clean

@@ -40,7 +40,7 @@ jobs:
           grep -m 1 '^## ' CHANGELOG.md | grep -qF "## ${GITHUB_REF_NAME#v} "
       - run: sudo apt-get update && sudo apt-get install -y musl-tools
       - run: rustup target add ${{ matrix.target }}
-      - run: scripts/dist mover ${{ matrix.arch }}
+      - run: PROFILE=dist scripts/dist mover ${{ matrix.arch }}
       - uses: actions/upload-artifact@v4
         with:
           name: mover-${{ matrix.arch }}
@@ -70,7 +70,7 @@ jobs:
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y musl-tools
       - run: rustup target add ${{ matrix.target }}
-      - run: scripts/dist archive ${{ matrix.target }}
+      - run: PROFILE=dist scripts/dist archive ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         with:
           name: archive-${{ matrix.target }}
