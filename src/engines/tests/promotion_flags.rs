@@ -5,7 +5,7 @@ use strum::VariantNames;
 
 use super::hostile::build_snapshot;
 use super::scenes::{Scene, scenes};
-use super::{probe_stdout, recorded, recorded_outputs};
+use super::{pod, probe_stdout, recorded, recorded_outputs};
 use crate::analyze::tests::build::{mk_service, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, POD_NAME_LABEL};
 use crate::engine::{AcceptedLoss, SwitchoverPath};
@@ -245,10 +245,11 @@ fn cases() -> Vec<Case> {
         *stdout = stdout.replace("# end\n", "# capabilities\nroot\n# end\n");
     }
 
-    let survivor = Scene {
+    let mut survivor = Scene {
         outputs: recorded_outputs("etcd/3.4.23", "quorum-lost", "etcd-0"),
         ..healthy("etcd")
     };
+    survivor.pods.push(pod("etcd-3"));
     let mut lost_majority = Case::new(&survivor, Some("etcd-0")).with_failover();
     lost_majority.snapshot.pods.truncate(1);
     lost_majority.snapshot.nodes.truncate(1);
