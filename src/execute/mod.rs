@@ -440,8 +440,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Stops a failover that was interrupted or suspended before the fence: the failed primary may
-    /// have accepted writes meanwhile.
+    /// Stops a failover under a failover manager if the run was interrupted or suspended before the
+    /// promotion: the failed primary may have returned and accepted writes.
     fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
         if let Some(phase) = self.plan.phase_of(step)
             && phase.must_be_watched

@@ -36,8 +36,8 @@ pub struct Phase {
     #[serde(skip_serializing_if = "is_default")]
     pub on_interruption: OnInterruption,
     /// Whether the steps may only be sent by the process that made the plan, and not after a
-    /// suspend. The data loss that the plan has measured can grow until the failed primary is
-    /// fenced.
+    /// suspend. The data loss that the plan has measured can grow, because no fence keeps the
+    /// failed primary from returning.
     #[serde(skip_serializing_if = "is_default")]
     pub must_be_watched: bool,
     #[serde(skip_serializing_if = "is_default")]

@@ -420,54 +420,55 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
     }
 
     let why = run.irreversible_reason()?;
-    let past = format!("run {} is past its point of no return", run.plan.id);
-    let refuse = |reason: String| Rule::Irreversible.permanent(reason);
-    // Text from a journal is never a hint.
-    Some(
-        if let Goal::Promote {
-            from: Some(from),
-            failover: false,
-            ..
-        } = &run.plan.goal
-        {
-            let set = &run.plan.workload;
-            let command = kubectl(
-                "stateful promote {} --to {} -n {}",
-                &[&set.name, from, &set.namespace],
-            );
-            let when = if run.is_unfinished() {
-                "once it has finished, "
-            } else {
-                ""
-            };
-            refuse(past).fix(text!("{when}switch back with {}", command))
-        } else if let (Goal::Exchange { primary, .. }, true) = (&run.plan.goal, has_way_back) {
-            refuse(past).fix(format!(
-                "to start {primary} with its old volumes, without what it has written since, pass \
-                 --volume old"
-            ))
-        } else if let Goal::Exchange {
-            candidate,
-            failover: false,
-            ..
-        } = &run.plan.goal
-        {
-            let set = &run.plan.workload;
-            let command = kubectl(
-                "stateful promote {} --to {} -n {}",
-                &[&set.name, candidate, &set.namespace],
-            );
-            refuse(past).fix(text!("{} exchanges the volumes again", command))
+    let objection = Rule::Irreversible.permanent(format!(
+        "run {} is past its point of no return",
+        run.plan.id
+    ));
+    let set = &run.plan.workload;
+    let promote = |member: &PodName| {
+        kubectl(
+            "stateful promote {} --to {} -n {}",
+            &[&set.name, member, &set.namespace],
+        )
+    };
+
+    // A journal may be forged, so the fixes are made from its goal, and not from its texts.
+    let goal = &run.plan.goal;
+    if let Goal::Promote {
+        from: Some(from),
+        failover: false,
+        ..
+    } = goal
+    {
+        let when = if run.is_unfinished() {
+            "once it has finished, "
         } else {
-            let fix = can_return.then(|| {
-                "to start it with its older data on its old node, pass --volume old".into()
-            });
-            Objection {
-                fix,
-                ..refuse(past).detail(why)
-            }
-        },
-    )
+            ""
+        };
+        return Some(objection.fix(text!("{when}switch back with {}", promote(from))));
+    }
+    if has_way_back && let Some(primary) = goal.new_primary() {
+        return Some(objection.fix(format!(
+            "to start {primary} with its old volumes, without what it has written since, pass \
+             --volume old"
+        )));
+    }
+    if let Goal::Exchange {
+        candidate,
+        failover: false,
+        ..
+    } = goal
+    {
+        return Some(objection.fix(text!("{} exchanges the volumes again", promote(candidate))));
+    }
+
+    let objection = objection.detail(why);
+    if can_return {
+        return Some(
+            objection.fix("to start it with its older data on its old node, pass --volume old"),
+        );
+    }
+    Some(objection)
 }
 
 /// The reasons against an undo that its journal shows.

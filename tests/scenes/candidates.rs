@@ -629,3 +629,17 @@ fn a_failover_refuses_a_limit_of_the_lag_and_has_a_plan_without_it() {
     assert!(refusal.contains("omit --max-lag"), "{refusal:?}");
     dry_run(&scene, &["--failover"]).expect_exit(0);
 }
+
+#[test]
+fn a_failed_test_of_a_write_does_not_block_the_next_command() {
+    let scene = postgres();
+    scene.exec(|_, call| match call.args()[..] {
+        ["db-rw", _] => refuses("the disk is full"),
+        _ => postgres_answer(call, &[]),
+    });
+    let output = scene
+        .run(&["promote", "db-0", "--verify-write", "--yes"])
+        .expect_exit(5);
+    assert!(output.contains("the disk is full"), "{output:?}");
+    dry_run(&scene, &[]).expect_exit(0);
+}

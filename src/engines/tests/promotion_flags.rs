@@ -33,10 +33,10 @@ fn every_flag_is_honoured_or_refused_by_every_method() {
     | FailoverByExchange | yes     | yes     | yes     | yes     | refused | refused | yes     | refused | yes     |
     | Transfer           | yes     | yes     | refused | refused | refused | refused | refused | refused | yes     |
     | StepDown           | refused | yes     | refused | refused | refused | refused | refused | refused | yes     |
-    | LeadShards         | yes     | yes     | refused | refused | refused | refused | refused | refused | yes     |
+    | LeadShards         | yes     | refused | refused | refused | refused | refused | refused | refused | yes     |
     | Repair             | yes     | yes     | refused | refused | refused | refused | yes     | refused | yes     |
     | KeepPrimary        | yes     | yes     | refused | refused | refused | refused | yes     | refused | yes     |
-    | Recovery           | yes     | yes     | yes     | yes     | refused | refused | refused | refused | yes     |
+    | Recovery           | yes     | refused | yes     | yes     | refused | refused | refused | refused | yes     |
     ");
 }
 

@@ -1,7 +1,7 @@
 //! The flags that only some methods can honour. The other methods refuse them.
 
 use super::{Method, Promote};
-use crate::engine::SwitchoverPath;
+use crate::engine::{LeaderTransfer, SwitchoverPath};
 use crate::model::{Objection, Rule};
 use crate::planner::Situation;
 
@@ -16,7 +16,7 @@ pub(super) fn check(
         path,
         verify_write,
         has_max_lag,
-        // `Method::plan` honours these for all methods.
+        // `Method::plan` applies these to all methods.
         expected: _,
         overrides: _,
         step_timeout: _,
@@ -57,6 +57,25 @@ pub(super) fn check_verify_write(situation: &Situation<'_>) -> Option<Objection>
         "--verify-write",
         "an engine that supports it",
         reason,
+    ))
+}
+
+/// Refuses `--expected-primary` where no name could be right.
+pub(super) fn check_primary_is_known(
+    situation: &Situation<'_>,
+    request: &Promote,
+) -> Option<Objection> {
+    let reason = if request.failover.is_some() && situation.topology.has_lost_majority {
+        "a cluster without a majority has no primary"
+    } else if let LeaderTransfer::OfShards(_) = situation.engine.leader_transfer {
+        "each shard elects its own primary"
+    } else {
+        return None;
+    };
+    Some(unsupported(
+        "--expected-primary",
+        "a primary to compare with",
+        reason.to_owned(),
     ))
 }
 

@@ -6,7 +6,7 @@
 
 use super::checks::check_roles_known;
 use super::clients::{ClientRouting, repair_routing};
-use super::phases::{Promoted, keeping_source};
+use super::phases::{Promoted, keeping_source, rolling_back};
 use super::{Planning, Promote, fence, loss, member_server, role_reset, volumes};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairDetails, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
@@ -103,9 +103,11 @@ impl Repair {
             abandoned.is_some(),
         )
         .or_else(|| steps_without_engine(situation, &primary, abandoned));
-        let clients = match promotion {
-            Some(_) => repair_routing(situation, &primary, abandoned.map(|run| &run.plan)),
-            None => ClientRouting::unchanged(situation, to),
+        let tests_write = is_primary && request.verify_write;
+        let clients = if promotion.is_some() || tests_write {
+            repair_routing(situation, &primary, abandoned.map(|run| &run.plan))
+        } else {
+            ClientRouting::default()
         };
         let repair = Self {
             primary,
@@ -125,7 +127,7 @@ impl Repair {
             }
         }
         // The test of a write is then the only step.
-        if is_primary && request.verify_write {
+        if tests_write {
             return Ok(Some(repair));
         }
         Ok(None)
@@ -202,7 +204,6 @@ impl Repair {
         // Redirect the clients, and attach the members that run.
         phases.push(promoted.redirecting(guarded(clients.steps.clone(), to)));
         phases.push(promoted.phase(guarded(promotion.after.clone(), to)));
-        phases.push(promoted.phase(guarded(clients.write_test(planning, primary), to)));
 
         // Let a fenced member rejoin, which discards its unreplicated data.
         if let Some(fenced) = rejoining {
@@ -212,6 +213,15 @@ impl Repair {
                 on_failure: OnFailure::Conclude,
                 ..promoted.phase(guarded(steps, to))
             });
+        }
+
+        // Test a write last: a commit may wait for the member that rejoins. A run that only tests
+        // must not stay unfinished, because that would block the next command.
+        let test = guarded(clients.write_test(planning, primary), to);
+        if self.is_needed() {
+            phases.push(promoted.phase(test));
+        } else {
+            phases.push(rolling_back().with(test));
         }
         keeping_source(plan.with_phases(phases))
     }
