@@ -73,7 +73,10 @@ type Flag = fn(Case) -> &'static str;
 /// objections.
 const FLAGS: [(&str, Flag); 9] = [
     ("to", |mut case| {
-        let to = case.to.get_or_insert(case.snapshot.pods[1].name()).clone();
+        let to = case
+            .to
+            .get_or_insert(case.snapshot.workloads[0].pod_name(1))
+            .clone();
         case.changes_plan(|plan| plan.goal.to_string().contains(to.as_str()))
     }),
     ("expect", |mut case| {
@@ -253,6 +256,8 @@ fn cases() -> Vec<Case> {
     let mut lost_majority = Case::new(&survivor, Some("etcd-0")).with_failover();
     lost_majority.snapshot.pods.truncate(1);
     lost_majority.snapshot.nodes.truncate(1);
+    let server = &mut lost_majority.snapshot.workloads[0].template.containers[0];
+    server.data_directory = Some(server.mounts[0].1.clone());
 
     vec![
         lagging.clone().with_write_service(),
