@@ -273,9 +273,9 @@ fn nodes_are_down(namespace: &Namespace) {
     for (down, running) in [("mq-2", 2), ("mq-1", 1)] {
         in_pod(namespace, down, &["rabbitmqctl", "stop_app"]);
         let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "one node less", |report| {
+            // A queue accepts no writes until it has elected a new leader.
             report["head"]["cluster"] == format!("{running} of 3 nodes running")
                 && row(report, down)["role"]["unknown"].is_string()
-                // A queue accepts no writes until it has elected a new leader.
                 && codes(report).contains(&"data-unserved") == (running == 1)
         });
         assert!(

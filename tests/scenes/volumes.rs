@@ -106,8 +106,14 @@ impl Cluster {
                     })
                 }
                 (_, Some(pod)) if mode == "online" || earlier.is_string() && *earlier != pod => {
-let volume = format!("persistentvolumes/{}", pvc["spec"]["volumeName"].as_str().unwrap());
-self.change(&volume, json!({"spec": {"capacity": pvc["spec"]["resources"]["requests"]}}));
+                    let volume = format!(
+                        "persistentvolumes/{}",
+                        pvc["spec"]["volumeName"].as_str().unwrap()
+                    );
+                    self.change(
+                        &volume,
+                        json!({"spec": {"capacity": pvc["spec"]["resources"]["requests"]}}),
+                    );
                     json!({"capacity": pvc["spec"]["resources"]["requests"], "conditions": null})
                 }
                 (_, pod) => {

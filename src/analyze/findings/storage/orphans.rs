@@ -191,9 +191,9 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
         .flat_map(|ordinal| &ordinal.claims)
         .filter_map(|pvc| pvc.claim);
     let may_be_original = claim.is_some_and(|claim| claim.predates(in_use));
+    let undo_may_need_it = context.has_run();
     !may_be_original
-        // The undo of a run may need the PVC.
-        && !context.has_run()
+        && !undo_may_need_it
         && made_by_set
         && one_primary
         && copies
