@@ -218,9 +218,12 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
     namespace
         .kubectl(&["scale", "statefulset", "etcd", "--replicas", "3"])
         .ok();
+    // While the kubelet reports CrashLoopBackOff, the log decides, and `rebuild` is suggested.
+    // This test follows the suggestion for a container that has just ended.
     let report = namespace.until("etcd", "a pod that does not start", |report| {
         codes(report).contains(&"pod-without-member")
             && row(report, "etcd-2")["restarts"].as_u64() > Some(0)
+            && !codes(report).contains(&"pod-restarting")
     });
     assert_eq!(
         row(&report, "etcd-2")["shownAs"],
