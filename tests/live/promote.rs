@@ -531,6 +531,12 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     promote_request::undo_discards_a_promotion_that_was_requested_but_has_not_happened(&namespace);
     writer.until_more();
 
+    // That undo may have restarted db-0 a second time. With the back-off that follows, the next
+    // plan would have another step, and need another permission.
+    namespace.kubectl(&["delete", "pod", "db-0"]).ok();
+    wait_for_primary(&namespace, "db-0");
+    writer.until_more();
+
     begun("5/10 shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-1");
