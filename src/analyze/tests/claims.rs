@@ -210,7 +210,7 @@ fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_repl
             ));
         }),
         ("a PVC with other labels", |cluster| {
-            cluster.snapshot.claims[3].meta.labels.clear()
+            cluster.snapshot.claims[3].meta.labels.clear();
         }),
     ];
     for (case, change) in cases {
@@ -311,7 +311,7 @@ fn a_pending_expansion_is_a_note_and_a_failed_one_a_warning() {
 #[test]
 fn a_finished_resize_is_not_reported() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.claim(0).conditions = vec![condition("Resizing", "False", "", "")]
+        cluster.claim(0).conditions = vec![condition("Resizing", "False", "", "")];
     });
     assert!(!cluster.has_finding(Code::ResizePending));
 }

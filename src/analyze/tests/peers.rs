@@ -66,7 +66,7 @@ fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
 #[test]
 fn a_member_that_does_not_respond_is_unknown_and_the_others_are_not() {
     let cluster = peer_cluster(|cluster| {
-        *cluster.member(2) = Member::unknown("db-2".into(), "no answer within 5s")
+        *cluster.member(2) = Member::unknown("db-2".into(), "no answer within 5s");
     });
     assert_eq!(
         [cluster.safe(0), cluster.safe(1), cluster.safe(2)],

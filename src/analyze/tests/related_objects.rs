@@ -25,7 +25,7 @@ fn a_missing_governing_service_is_reported() {
 #[test]
 fn a_governing_service_must_be_headless() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.snapshot.services[0].cluster_ip = "10.96.0.7".to_owned()
+        cluster.snapshot.services[0].cluster_ip = "10.96.0.7".to_owned();
     });
     assert_eq!(
         cluster
@@ -40,7 +40,7 @@ fn a_governing_service_must_be_headless() {
 #[test]
 fn a_governing_service_must_select_the_pods() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.snapshot.services[0].selector = labels(&[("app", "web")])
+        cluster.snapshot.services[0].selector = labels(&[("app", "web")]);
     });
     assert_eq!(
         cluster
@@ -234,7 +234,7 @@ fn operators_that_revert_changes_are_reported() {
         "CrdbCluster cockroach"
     );
     let helm = TestCluster::with(|cluster| {
-        cluster.set().meta.labels = labels(&[("app.kubernetes.io/managed-by", "Helm")])
+        cluster.set().meta.labels = labels(&[("app.kubernetes.io/managed-by", "Helm")]);
     });
     assert!(helm.report().head.owner.is_some() && !helm.has_finding(Code::OwnedByOperator));
 }

@@ -283,7 +283,7 @@ fn an_inactive_slot_retains_wal() {
 #[test]
 fn members_without_pod_and_pods_without_member_are_reported() {
     let non_member = TestCluster::with(|cluster| {
-        cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()])
+        cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]);
     });
     assert_eq!(
         non_member

@@ -96,7 +96,7 @@ fn a_failed_pv_shows_its_message() {
 #[test]
 fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.volume(0).claim.as_mut().unwrap().uid = "uid-before".into()
+        cluster.volume(0).claim.as_mut().unwrap().uid = "uid-before".into();
     });
     assert_eq!(
         cluster
@@ -106,7 +106,7 @@ fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
         "pv/pv-0 (data-db-0) belongs to an earlier PVC of the same name"
     );
     let renamed = TestCluster::with(|cluster| {
-        cluster.volume(0).claim.as_mut().unwrap().name = "other".into()
+        cluster.volume(0).claim.as_mut().unwrap().name = "other".into();
     });
     assert_eq!(
         renamed
@@ -155,7 +155,7 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
     ];
     for (bytes, inodes, expected) in cases {
         let cluster = TestCluster::with(|cluster| {
-            cluster.snapshot.usage = vec![usage(bytes, inodes, 20 * GIB)]
+            cluster.snapshot.usage = vec![usage(bytes, inodes, 20 * GIB)];
         });
         match expected {
             None => assert!(!cluster.has_finding(Code::VolumeFull), "{bytes} {inodes}"),

@@ -122,7 +122,7 @@ impl Corruption {
                 }
             }
             Self::Interleave(other, at) => {
-                text.insert_str(split_point(text, *at), other.get::<String>(others))
+                text.insert_str(split_point(text, *at), other.get::<String>(others));
             }
         }
     }
@@ -446,7 +446,7 @@ fn no_output_controls_the_terminal() {
             let mut outputs = scene.outputs.clone();
             for (output, corruption) in &corruptions {
                 outputs = modify_output(&outputs, *output, |text, others| {
-                    corruption.apply(text, others)
+                    corruption.apply(text, others);
                 })
                 .1;
             }
@@ -462,7 +462,7 @@ fn no_output_controls_the_terminal() {
 fn truncated_output_makes_nothing_known() {
     for_every_engine(24, &any::<(Index, Index)>(), |scene, (output, at)| {
         let (pod, outputs) = modify_output(&scene.outputs, output, |text, _| {
-            text.truncate(split_point(text, at))
+            text.truncate(split_point(text, at));
         });
         let fabricated_values =
             fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));

@@ -188,7 +188,9 @@ impl Case {
             Choice::DependsOnCandidate => {
                 let to = to.as_ref().expect("a candidate");
                 let plan = promote(&situation, to, request, id, now())?;
-                let method = Method::for_candidate(&situation, to, request).expect("it has a plan");
+                let Ok(method) = Method::for_candidate(&situation, to, request) else {
+                    panic!("a plan without a method")
+                };
                 Ok((method.into(), plan))
             }
             Choice::NothingToDo(why) => panic!("{why}"),
