@@ -183,14 +183,13 @@ impl Tree {
             } else {
                 &[0o755, 0o1777, 0o2775, 0o700]
             };
-            fs::set_permissions(
-                &path,
-                fs::Permissions::from_mode(modes[random.below(modes.len())]),
-            )
-            .unwrap();
+            let mode = modes[random.below(modes.len())];
+            // Only root may set an attribute of a read-only file.
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
             let name = ["user.a", "user.kubectl", "user.empty"][random.below(3)];
             let length = random.below(3) * 100;
             rustix::fs::lsetxattr(&path, name, &random.bytes(length), XattrFlags::empty()).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             if self.is_root && random.once_in(3) {
                 // Format version 2 with these entries: owner, a named user, group, mask, others.
                 let entries: [(u16, u16, u32); 5] = [
