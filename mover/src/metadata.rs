@@ -44,14 +44,28 @@ pub(super) fn set(
             .entry
             .metadata;
     }
+
+    let set_mode = |mode| {
+        chmod(directory, name, mode).map_err(|errno| Fault::at("set the mode of", path, errno))
+    };
     if found.mode != goal.mode && !is_link {
-        chmod(directory, name, goal.mode)
-            .map_err(|errno| Fault::at("set the mode of", path, errno))?;
+        set_mode(goal.mode)?;
     }
     if found.attributes != goal.attributes {
+        // Even the owner needs the permission to write for an attribute named `user.*`.
+        // https://man7.org/linux/man-pages/man7/xattr.7.html
+        let writable = goal.mode | Mode::WUSR.bits();
+        let is_read_only = goal.mode != writable && !is_link;
+        if is_read_only {
+            set_mode(writable)?;
+        }
         attribute::write(directory, name, &goal.attributes, &found.attributes)
             .map_err(|errno| Fault::at("set the extended attributes of", path, errno))?;
+        if is_read_only {
+            set_mode(goal.mode)?;
+        }
     }
+
     if found.modified != goal.modified {
         set_times(directory, name, goal)
             .map_err(|errno| Fault::at("set the times of", path, errno))?;
