@@ -553,11 +553,7 @@ pub fn evict(
 ) -> Option<Plan> {
     let member = &departure.member;
     let situation = &situation.of_set(situation.set_of(member.as_str()))?;
-    let row = situation
-        .database
-        .rows
-        .iter()
-        .find(|row| row.pod == *member)?;
+    let row = situation.row_of(member)?;
     let moves = departure.way == Way::Move;
     let replacement = Replacement {
         as_primary: departure.switchover.is_none() && is_primary(situation, row),

@@ -330,13 +330,7 @@ impl<'a> Situation<'a> {
         let is_problem =
             |finding: &&Finding| finding.subject.is_pod(member) && !finding.code.is_precaution();
         let finding = self.database.findings.iter().find(is_problem);
-        let state = || match &self
-            .database
-            .rows
-            .iter()
-            .find(|row| row.pod == *member)?
-            .state
-        {
+        let state = || match &self.row_of(member)?.state {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => {
                 Some(format!("pod/{member} is not ready: {why}"))
             }
@@ -378,6 +372,11 @@ impl<'a> Situation<'a> {
     /// The node of a member.
     pub fn node_of(&self, member: &PodName) -> Option<&'a NodeName> {
         self.pod(member)?.node.as_ref()
+    }
+
+    /// The row of a member in `status`.
+    pub(super) fn row_of(&self, member: &PodName) -> Option<&Row> {
+        self.database.rows.iter().find(|row| row.pod == *member)
     }
 
     /// Finds a pod of the database.

@@ -107,14 +107,6 @@ pub(super) fn rank(row: &Row) -> (bool, u64, u32) {
     )
 }
 
-pub(super) fn row_of<'s>(situation: &'s Situation<'_>, member: &PodName) -> Option<&'s Row> {
-    situation
-        .database
-        .rows
-        .iter()
-        .find(|row| row.pod == *member)
-}
-
 /// Why a database has no candidate at all.
 pub fn no_replica(situation: &Situation<'_>) -> Objection {
     if situation
@@ -139,7 +131,7 @@ pub fn no_replica(situation: &Situation<'_>) -> Objection {
 }
 
 pub(super) fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
-    let reason = match row_of(situation, name).map(|row| &row.role) {
+    let reason = match situation.row_of(name).map(|row| &row.role) {
         None => format!("the StatefulSet has no pod {name}"),
         Some(Known::Value(role)) => format!("{name} has the role {}", role.word()),
         Some(Known::Unknown(why)) => format!("role of {name} unknown ({why})"),
@@ -149,7 +141,7 @@ pub(super) fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Object
 
 /// The candidate must be ready, unless only a primary can be.
 pub(super) fn check_ready(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
-    if let Some(PodState::NotReady(why)) = row_of(situation, to).map(|row| &row.state)
+    if let Some(PodState::NotReady(why)) = situation.row_of(to).map(|row| &row.state)
         && !situation.pod(to).is_some_and(Pod::awaits_promotion)
     {
         return Some(not_ready(to, why));
@@ -160,7 +152,7 @@ pub(super) fn check_ready(situation: &Situation<'_>, to: &PodName) -> Option<Obj
 /// Like [`check_ready`], for a candidate that may fail its readiness probe only because it has no
 /// primary to replicate from.
 pub(super) fn check_running(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
-    let why = match row_of(situation, to).map(|row| &row.state) {
+    let why = match situation.row_of(to).map(|row| &row.state) {
         Some(PodState::Ready | PodState::NotReady(_)) => return None,
         Some(PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why)) => why,
         Some(PodState::Terminating) => "terminating",
@@ -182,7 +174,7 @@ pub(super) fn check_lag(situation: &Situation<'_>, to: &PodName) -> Option<Objec
             .unknown(format!("lag of {to} unknown ({why})"))
             .requirement("unknown counts as unsafe")
     };
-    let Some(lag) = row_of(situation, to).and_then(|row| row.lag.as_ref()) else {
+    let Some(lag) = situation.row_of(to).and_then(|row| row.lag.as_ref()) else {
         return Some(unknown("not reported"));
     };
     let limit = situation.max_lag_bytes;

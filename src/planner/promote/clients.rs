@@ -691,11 +691,7 @@ pub(in crate::planner) fn no_writes_routed(situation: &Situation<'_>, member: &P
 
 /// A note on the client sessions that end.
 pub(in crate::planner) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option<Text> {
-    let row = situation
-        .database
-        .rows
-        .iter()
-        .find(|row| row.pod == *from)?;
+    let row = situation.row_of(from)?;
     let sessions = row
         .sessions
         .value()

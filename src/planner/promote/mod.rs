@@ -187,7 +187,7 @@ pub(super) fn member_server(
     };
     let pod = situation.pod(name).ok_or_else(missing)?;
     let container = situation.container(pod).ok_or_else(missing)?;
-    let host = candidates::row_of(situation, name).and_then(|row| row.dns.clone());
+    let host = situation.row_of(name).and_then(|row| row.dns.clone());
     Ok(MemberServer {
         pod: ObjectRef::of(&pod.meta),
         container,

@@ -72,7 +72,7 @@ pub(in crate::planner) fn check_persistent(
 ) -> Option<Objection> {
     let has_claims = |row: &Row| !row.claims.is_empty();
     let rows = &situation.database.rows;
-    let own = rows.iter().find(|row| row.pod == *member)?;
+    let own = situation.row_of(member)?;
     if has_claims(own) || !rows.iter().any(has_claims) {
         return None;
     }

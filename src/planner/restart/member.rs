@@ -49,11 +49,7 @@ pub(super) fn plan(
     id: RunId,
     now: Timestamp,
 ) -> Option<Plan> {
-    let row = situation
-        .database
-        .rows
-        .iter()
-        .find(|row| row.pod == *member)?;
+    let row = situation.row_of(member)?;
     let is_awaited = !needs_other_repairs(situation, restart, row);
     let replacement = Replacement {
         as_primary,
