@@ -63,6 +63,7 @@ pub struct TransferRequest<'a> {
 }
 
 /// An engine's part of a transfer.
+#[derive(Clone)]
 pub struct Transfer {
     /// What clients notice, shown above the steps.
     pub summary: &'static str,

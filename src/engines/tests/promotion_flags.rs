@@ -10,6 +10,7 @@ use crate::analyze::tests::build::{mk_service, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, POD_NAME_LABEL};
 use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::model::{Answer, ContainerSpec, PodName, Rule, Snapshot};
+use crate::phrase::Flags;
 use crate::plan::{Goal, Plan, RunId, Timeout};
 use crate::planner::{Choice, Method, Promote, Refusal, Situation, choose_method, promote};
 
@@ -33,7 +34,7 @@ fn every_flag_is_honoured_or_refused_by_every_method() {
     | FailoverByExchange | yes     | yes     | yes     | yes     | refused | refused | yes     | refused | yes     |
     | Transfer           | yes     | yes     | refused | refused | refused | refused | refused | refused | yes     |
     | StepDown           | refused | yes     | refused | refused | refused | refused | refused | refused | yes     |
-    | LeadShards         | yes     | refused | refused | refused | refused | refused | refused | refused | yes     |
+    | LeadShards         | yes     | refused | peers   | peers   | refused | refused | refused | refused | yes     |
     | Repair             | yes     | yes     | refused | refused | refused | refused | yes     | refused | yes     |
     | KeepPrimary        | yes     | yes     | refused | refused | refused | refused | yes     | refused | yes     |
     | Recovery           | yes     | refused | yes     | yes     | refused | refused | refused | refused | yes     |
@@ -47,7 +48,9 @@ fn an_order_that_the_engine_cannot_take_is_refused() {
         case.plan().expect("a plan without flags");
         case.request.path = SwitchoverPath::Safe;
         assert_eq!(
-            case.changes_plan(|plan| plan.summary.contains("a few seconds")),
+            case.changes_plan("--wait-for-restart", |plan| plan
+                .summary
+                .contains("a few seconds")),
             always,
             "{engine}"
         );
@@ -57,6 +60,46 @@ fn an_order_that_the_engine_cannot_take_is_refused() {
             "{engine}"
         );
     }
+}
+
+#[test]
+fn with_nothing_to_do_limits_are_honoured_and_a_test_of_a_write_is_refused() {
+    let mut case = cases().remove(0).with_failover();
+    case.to = Some("db-0".into());
+    case.request.path = SwitchoverPath::Safe;
+    case.request.step_timeout = Some(Timeout::seconds(7));
+    case.request.has_max_lag = true;
+    case.criteria.max_lag_bytes = 0;
+    assert!(case.has_nothing_to_do());
+
+    case.request.verify_write = true;
+    let refusal = case.plan().expect_err("no write is tested");
+    assert!(advises_to_omit(&refusal, "--verify-write"), "{refusal:?}");
+    assert!(case.without("--verify-write").has_nothing_to_do());
+}
+
+#[test]
+fn a_transfer_refuses_a_candidate_that_would_only_be_ready_as_the_leader() {
+    let mut case = Case::new(&healthy("etcd"), Some("etcd-1"));
+    let candidate = &mut case.snapshot.pods[1];
+    candidate.containers.push(ContainerSpec {
+        name: candidate.container_states[0].name.clone(),
+        is_ready_only_as_primary: true,
+        ..ContainerSpec::default()
+    });
+    candidate.container_states[0].ready = false;
+    candidate
+        .conditions
+        .retain(|condition| condition.kind != "Ready");
+    assert!(candidate.awaits_promotion());
+
+    let refusal = case.plan().expect_err("an unready candidate");
+    assert!(
+        refusal.objections[0]
+            .reason
+            .starts_with("etcd-1 is not ready"),
+        "{refusal:?}"
+    );
 }
 
 fn row(name: &str, cells: [&str; 9]) -> String {
@@ -69,23 +112,22 @@ fn row(name: &str, cells: [&str; 9]) -> String {
 /// Adds a flag to a request that has a plan without it, and names the effect.
 type Flag = fn(Case) -> &'static str;
 
-/// `--allow` is not among them: it asks for nothing, and `Method::plan` applies it to all
-/// objections.
+/// `--allow` is not among them: it applies to the objections of all methods alike.
 const FLAGS: [(&str, Flag); 9] = [
     ("to", |mut case| {
         let to = case
             .to
             .get_or_insert(case.snapshot.workloads[0].pod_name(1))
             .clone();
-        case.changes_plan(|plan| plan.goal.to_string().contains(to.as_str()))
+        case.changes_plan("--to", |plan| plan.goal.to_string().contains(to.as_str()))
     }),
     ("expect", |mut case| {
         case.request.expected = Some(case.snapshot.workloads[0].pod_name(9));
-        case.enforces(Rule::ExpectedPrimary)
+        case.enforces("--expected-primary", Rule::ExpectedPrimary)
     }),
     ("fail", |mut case| {
         case.request.failover = Some(AcceptedLoss::Confirm);
-        case.changes_plan(|plan| {
+        case.changes_plan("--failover", |plan| {
             matches!(
                 plan.goal,
                 Goal::Promote { failover: true, .. }
@@ -96,7 +138,7 @@ const FLAGS: [(&str, Flag); 9] = [
     }),
     ("loss", |mut case| {
         case.request.failover = Some(AcceptedLoss::Bytes(0));
-        case.enforces(Rule::Loss)
+        case.enforces("--failover", Rule::Loss)
     }),
     ("always", |case| {
         wait_for_restart(case, SwitchoverPath::Safe, "always")
@@ -106,7 +148,7 @@ const FLAGS: [(&str, Flag); 9] = [
     }),
     ("verify", |mut case| {
         case.request.verify_write = true;
-        case.changes_plan(|plan| {
+        case.changes_plan("--verify-write", |plan| {
             plan.steps()
                 .any(|step| step.effect.to_string().starts_with("test a write"))
         })
@@ -114,12 +156,12 @@ const FLAGS: [(&str, Flag); 9] = [
     ("lag", |mut case| {
         case.request.has_max_lag = true;
         case.criteria.max_lag_bytes = 0;
-        case.enforces(Rule::Lag)
+        case.enforces("--max-lag", Rule::Lag)
     }),
     ("timeout", |mut case| {
         let timeout = Timeout::seconds(7);
         case.request.step_timeout = Some(timeout);
-        case.changes_plan(|plan| {
+        case.changes_plan("--step-timeout", |plan| {
             plan.step_count() > 0 && plan.steps().all(|step| step.timeout == timeout)
         })
     }),
@@ -127,7 +169,9 @@ const FLAGS: [(&str, Flag); 9] = [
 
 fn wait_for_restart(mut case: Case, path: SwitchoverPath, word: &str) -> &'static str {
     case.request.path = path;
-    case.changes_plan(|plan| plan.summary.contains(&format!("--wait-for-restart {word}")))
+    case.changes_plan("--wait-for-restart", |plan| {
+        plan.summary.contains(&format!("--wait-for-restart {word}"))
+    })
 }
 
 /// A database, and a request that leads to one method.
@@ -168,17 +212,38 @@ impl Case {
         self
     }
 
+    fn without(mut self, flag: &str) -> Self {
+        match flag {
+            "--to" => self.to = None,
+            "--expected-primary" => self.request.expected = None,
+            "--failover" => self.request.failover = None,
+            "--wait-for-restart" => self.request.path = SwitchoverPath::Auto,
+            "--verify-write" => self.request.verify_write = false,
+            "--max-lag" => {
+                self.request.has_max_lag = false;
+                self.criteria.max_lag_bytes = DEFAULT_MAX_LAG_BYTES;
+            }
+            _ => panic!("no method should refuse {flag}"),
+        }
+        self
+    }
+
+    fn situation(&self) -> Situation<'_> {
+        let set = &self.snapshot.workloads[0].meta.uid;
+        Situation::new(&self.snapshot, set, Some("postgres"), &self.criteria)
+            .expect("the StatefulSet")
+    }
+
+    fn has_nothing_to_do(&self) -> bool {
+        let situation = self.situation();
+        let choice = choose_method(&situation, self.to.as_ref(), &self.request);
+        matches!(choice, Ok(Choice::NothingToDo(_)))
+    }
+
     /// Plans as the command does, and names the method.
     fn plan(&self) -> Result<(&'static str, Plan), Refusal> {
-        let Self {
-            snapshot,
-            criteria,
-            to,
-            request,
-        } = self;
-        let set = &snapshot.workloads[0].meta.uid;
-        let situation =
-            Situation::new(snapshot, set, Some("postgres"), criteria).expect("the StatefulSet");
+        let Self { to, request, .. } = self;
+        let situation = self.situation();
         let id = RunId("one".to_owned());
         match choose_method(&situation, to.as_ref(), request)? {
             Choice::Method(method) => {
@@ -197,16 +262,16 @@ impl Case {
         }
     }
 
-    fn changes_plan(&self, has_effect: impl Fn(&Plan) -> bool) -> &'static str {
+    fn changes_plan(&self, flag: &str, has_effect: impl Fn(&Plan) -> bool) -> &'static str {
         match self.plan() {
             Ok((_, plan)) if has_effect(&plan) => "yes",
             Ok(_) => "IGNORED",
-            Err(_) => "refused",
+            Err(refusal) => self.follow_fix(flag, &refusal),
         }
     }
 
     /// For a flag that sets a condition, which the database violates.
-    fn enforces(&self, rule: Rule) -> &'static str {
+    fn enforces(&self, flag: &str, rule: Rule) -> &'static str {
         match self.plan() {
             Err(refusal)
                 if refusal
@@ -216,10 +281,38 @@ impl Case {
             {
                 "yes"
             }
-            Err(_) => "refused",
+            Err(refusal) => self.follow_fix(flag, &refusal),
             Ok(_) => "IGNORED",
         }
     }
+
+    /// A flag only counts as refused if the fix is to omit it, and a plan exists after that fix.
+    fn follow_fix(&self, flag: &str, refusal: &Refusal) -> &'static str {
+        if let Err(again) = self.clone().without(flag).plan() {
+            panic!("no plan without {flag}: {again:?}");
+        }
+        if advises_to_omit(refusal, flag) {
+            return "refused";
+        }
+        // Peers have no primary that could fail. Their fix names a whole command instead of a flag.
+        assert!(
+            has_fix(refusal, "`promote --to POD`"),
+            "{flag} is refused for another reason: {refusal:?}"
+        );
+        "peers"
+    }
+}
+
+fn advises_to_omit(refusal: &Refusal, flag: &str) -> bool {
+    has_fix(refusal, &format!("omit {flag}")) || has_fix(refusal, &format!("without {flag}"))
+}
+
+fn has_fix(refusal: &Refusal, words: &str) -> bool {
+    refusal
+        .objections
+        .iter()
+        .filter_map(|objection| objection.fix.as_ref())
+        .any(|fix| fix.render(&Flags::default()).contains(words))
 }
 
 /// One case for each method, in their order.

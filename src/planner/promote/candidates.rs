@@ -58,10 +58,11 @@ fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec
 }
 
 /// Refuses once, instead of once for each candidate, if the primary cannot be replaced at all.
+/// Returns the objections that are overridden, which the plan must list.
 pub(super) fn check_replaceable(
     situation: &Situation<'_>,
     request: &Promote,
-) -> Result<(), Refusal> {
+) -> Result<Vec<Objection>, Refusal> {
     let mut objections = checks::check_statefulsets(situation);
     if transfer::applies(situation) {
         match transfer::find_leader(situation, request) {
@@ -74,11 +75,11 @@ pub(super) fn check_replaceable(
         objections.extend(checks::check_roles(situation, request));
     }
 
-    let remaining = request.overrides.remaining(objections);
+    let remaining = request.overrides.remaining(objections.clone());
     if !remaining.is_empty() {
         return Err(refusal(situation, None, request, remaining));
     }
-    Ok(())
+    Ok(objections)
 }
 
 /// The replicas of a primary, or the members that follow an elected leader.
@@ -141,9 +142,15 @@ pub(super) fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Object
 
 /// The candidate must be ready, unless only a primary can be.
 pub(super) fn check_ready(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
-    if let Some(PodState::NotReady(why)) = situation.row_of(to).map(|row| &row.state)
-        && !situation.pod(to).is_some_and(Pod::awaits_promotion)
-    {
+    if situation.pod(to).is_some_and(Pod::awaits_promotion) {
+        return check_running(situation, to);
+    }
+    check_ready_now(situation, to)
+}
+
+/// The candidate must be ready, whatever its readiness probe tests.
+pub(super) fn check_ready_now(situation: &Situation<'_>, to: &PodName) -> Option<Objection> {
+    if let Some(PodState::NotReady(why)) = situation.row_of(to).map(|row| &row.state) {
         return Some(not_ready(to, why));
     }
     check_running(situation, to)

@@ -1,6 +1,6 @@
 //! The reasons against a promotion that concern the whole database.
 
-use super::{Promote, candidates, exchange, failed_primary, flags, role_reset};
+use super::{Promote, candidates, exchange, failed_primary, role_reset};
 use crate::analyze::facts::Rollout;
 use crate::model::{Known, Objection, PodName, Resource, Role, Rule};
 use crate::phrase::{Text, kubectl, list, text};
@@ -48,10 +48,6 @@ pub(super) fn check_expected(
     request: &Promote,
 ) -> Option<Objection> {
     let expected = request.expected.as_ref()?;
-    if let Some(objection) = flags::check_primary_is_known(situation, request) {
-        return Some(objection);
-    }
-
     let primaries = match replaced {
         Some(primary) => vec![primary],
         None => situation

@@ -3,7 +3,7 @@
 use super::clients::plan_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, only_primaries};
-use super::{Planning, Promote, candidates, checks, fence, role_reset};
+use super::{Planning, fence};
 use crate::engine::{ElectionDetails, MemberServer, PromotionRequest};
 use crate::model::{Objection, Rule};
 use crate::plan::{Goal, Outage, Phase, Plan, Step, Undo};
@@ -35,20 +35,6 @@ impl Election {
             primary,
             parts: PlanParts::new(from, members, promotion, clients),
         }
-    }
-
-    pub(super) fn objections(
-        &self,
-        situation: &Situation<'_>,
-        request: &Promote,
-    ) -> Vec<Objection> {
-        let PlanParts { from, to, .. } = &self.parts;
-        let mut found = checks::check_roles(situation, request);
-        found.extend(candidates::check_ready(situation, to));
-        found.extend(candidates::check_lag(situation, to));
-        found.extend(self.parts.objections(situation));
-        found.extend(role_reset::check_roles_last(situation, [from, to]));
-        found
     }
 
     pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {

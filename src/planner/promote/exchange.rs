@@ -8,7 +8,7 @@ use super::clients::{ClientRouting, check_route, pod_or_template};
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::volumes::VolumeExchange;
-use super::{Planning, Promote, candidates, checks, election, fence, role_reset};
+use super::{Planning, Promote, election, fence, role_reset};
 use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
 use crate::model::{Objection, PodManagement, PodName, Rule};
 use crate::phrase::text;
@@ -41,18 +41,6 @@ impl<'a> Exchange<'a> {
             volumes,
             parts: PlanParts::new(from, members, promotion, clients),
         }
-    }
-
-    pub(super) fn objections(
-        &self,
-        situation: &Situation<'_>,
-        request: &Promote,
-    ) -> Vec<Objection> {
-        let mut found = checks::check_roles(situation, request);
-        found.extend(candidates::check_ready(situation, &self.parts.to));
-        found.extend(candidates::check_lag(situation, &self.parts.to));
-        found.extend(self.parts.objections(situation));
-        found
     }
 
     pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {

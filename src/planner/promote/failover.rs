@@ -3,7 +3,7 @@
 use super::clients::plan_failover_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
-use super::{Planning, Promote, candidates, checks, failed_primary, fence, loss, role_reset};
+use super::{Planning, candidates, failed_primary, fence, loss, role_reset};
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -37,18 +37,14 @@ impl Failover {
         }
     }
 
-    pub(super) fn objections(
-        &self,
-        situation: &Situation<'_>,
-        request: &Promote,
-    ) -> Vec<Objection> {
+    pub(super) fn objections(&self, situation: &Situation<'_>) -> Vec<Objection> {
         let PlanParts {
             from,
             to,
             promotion,
             ..
         } = &self.parts;
-        let mut found = checks::check_roles(situation, request);
+        let mut found = Vec::new();
         if promotion.details.redirect == Redirect::ByFailoverManager {
             found.extend(candidates::check_running(situation, to));
         } else {

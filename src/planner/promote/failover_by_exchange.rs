@@ -5,7 +5,7 @@ use super::clients::ClientRouting;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted};
 use super::volumes::VolumeExchange;
-use super::{Planning, Promote, candidates, checks, exchange, failover, fence, loss};
+use super::{Planning, candidates, exchange, failover, fence, loss};
 use crate::engine::{FailedPrimary, FailoverByExchangeDetails, MemberServer, PromotionRequest};
 use crate::model::{Objection, Uid};
 use crate::plan::{Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, Step};
@@ -36,13 +36,8 @@ impl<'a> FailoverByExchange<'a> {
         }
     }
 
-    pub(super) fn objections(
-        &self,
-        situation: &Situation<'_>,
-        request: &Promote,
-    ) -> Vec<Objection> {
-        let mut found = checks::check_roles(situation, request);
-        found.extend(candidates::check_running(situation, &self.parts.to));
+    pub(super) fn objections(&self, situation: &Situation<'_>) -> Vec<Objection> {
+        let mut found = Vec::from_iter(candidates::check_running(situation, &self.parts.to));
         found.extend(self.parts.objections(situation));
         found
     }

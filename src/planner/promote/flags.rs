@@ -1,11 +1,14 @@
 //! The flags that only some methods can honour. The other methods refuse them.
 
-use super::{Method, Promote};
-use crate::engine::{LeaderTransfer, SwitchoverPath};
-use crate::model::{Objection, Rule};
+use super::method::HeldRole;
+use super::{Method, Promote, checks};
+use crate::engine::SwitchoverPath;
+use crate::model::{Objection, PodName, Rule};
 use crate::planner::Situation;
 
-/// Refuses the flags that would have no effect on a method.
+const SHARDS_ELECT: &str = "each shard elects its own primary";
+
+/// Refuses the flags that would have no effect on a method, and an unexpected primary.
 pub(super) fn check(
     situation: &Situation<'_>,
     method: &Method<'_>,
@@ -13,16 +16,16 @@ pub(super) fn check(
 ) -> Vec<Objection> {
     // Without `..`, a new option does not compile until it has its place here.
     let Promote {
+        expected,
         path,
         verify_write,
         has_max_lag,
-        // `Method::plan` applies these to all methods.
-        expected: _,
+        // `Method::plan_unless_refused` applies these to all methods.
         overrides: _,
         step_timeout: _,
         // This one chooses the method.
         failover: _,
-        // These describe the circumstances, and ask for nothing.
+        // These describe the circumstances of the request.
         last_promoted: _,
         last_fencing: _,
         abandoned: _,
@@ -32,6 +35,9 @@ pub(super) fn check(
     } = request;
 
     let mut found = Vec::new();
+    if expected.is_some() {
+        found.extend(check_expected(situation, method, request));
+    }
     if *verify_write {
         found.extend(check_verify_write(situation));
     }
@@ -44,8 +50,53 @@ pub(super) fn check(
     found
 }
 
+/// Like [`check`], if `to` has the requested role already and no plan runs.
+pub(super) fn check_nothing_to_do(
+    situation: &Situation<'_>,
+    to: &PodName,
+    role: HeldRole,
+    request: &Promote,
+) -> Vec<Objection> {
+    let Promote {
+        // A script takes success for the proof of these, also if nothing had to change.
+        expected,
+        verify_write,
+        // These limit or permit a change. Without a change they are honoured, so a script that
+        // repeats its command succeeds.
+        path: _,
+        has_max_lag: _,
+        step_timeout: _,
+        failover: _,
+        overrides: _,
+        // These describe the circumstances of the request.
+        last_promoted: _,
+        last_fencing: _,
+        abandoned: _,
+        is_unattended: _,
+        replaces_pod: _,
+        may_exchange: _,
+    } = request;
+
+    let mut found = Vec::new();
+    if expected.is_some() {
+        found.extend(match role {
+            HeldRole::Primary | HeldRole::Leader => {
+                checks::check_expected(situation, None, request)
+            }
+            HeldRole::PrimaryOfShards => Some(no_primary_to_compare(SHARDS_ELECT)),
+        });
+    }
+    if *verify_write {
+        found.push(check_verify_write(situation).unwrap_or_else(|| {
+            let reason = format!("{to} is already the {}, so no plan runs", role.name());
+            unsupported("--verify-write", "a plan that ends with the test", reason)
+        }));
+    }
+    found
+}
+
 /// All methods of an engine that can test a write end with that test.
-pub(super) fn check_verify_write(situation: &Situation<'_>) -> Option<Objection> {
+fn check_verify_write(situation: &Situation<'_>) -> Option<Objection> {
     if situation.engine.promotion_methods().test_write.is_some() {
         return None;
     }
@@ -60,23 +111,37 @@ pub(super) fn check_verify_write(situation: &Situation<'_>) -> Option<Objection>
     ))
 }
 
-/// Refuses `--expected-primary` where no name could be right.
-pub(super) fn check_primary_is_known(
+fn check_expected(
     situation: &Situation<'_>,
+    method: &Method<'_>,
     request: &Promote,
 ) -> Option<Objection> {
-    let reason = if request.failover.is_some() && situation.topology.has_lost_majority {
-        "a cluster without a majority has no primary"
-    } else if let LeaderTransfer::OfShards(_) = situation.engine.leader_transfer {
-        "each shard elects its own primary"
-    } else {
-        return None;
-    };
-    Some(unsupported(
+    match method {
+        Method::Recovery { .. } => Some(no_primary_to_compare(
+            "a cluster without a majority has no primary",
+        )),
+        Method::LeadShards { .. } => Some(no_primary_to_compare(SHARDS_ELECT)),
+        Method::Switchover(_)
+        | Method::Exchange(_)
+        | Method::Election(_)
+        | Method::Failover(_)
+        | Method::FailoverByExchange(_)
+        | Method::Transfer(_)
+        | Method::StepDown(_)
+        | Method::Repair(_)
+        | Method::KeepPrimary(_) => {
+            checks::check_expected(situation, method.old_primary(), request)
+        }
+    }
+}
+
+/// Refuses `--expected-primary` where no name could be right.
+fn no_primary_to_compare(reason: &str) -> Objection {
+    unsupported(
         "--expected-primary",
         "a primary to compare with",
         reason.to_owned(),
-    ))
+    )
 }
 
 fn check_path(
@@ -137,8 +202,8 @@ fn describe(method: &Method<'_>) -> &'static str {
         Method::Exchange(_) => "an exchange of volumes",
         Method::Election(_) => "an election by the failover manager",
         Method::Failover(_) | Method::FailoverByExchange(_) => "a failover",
-        Method::Transfer { .. } | Method::LeadShards { .. } => "a transfer of leadership",
-        Method::StepDown { .. } => "a step-down of the leader",
+        Method::Transfer(_) | Method::LeadShards { .. } => "a transfer of leadership",
+        Method::StepDown(_) => "a step-down of the leader",
         Method::Repair(_) | Method::KeepPrimary(_) => "a repair of replication",
         Method::Recovery { .. } => "a recovery of the majority",
     }

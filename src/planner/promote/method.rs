@@ -8,8 +8,9 @@ use super::failover::Failover;
 use super::failover_by_exchange::FailoverByExchange;
 use super::repair::Repair;
 use super::switchover::Switchover;
+use super::transfer::{self, StepDown, Transfer};
 use super::two_primaries::KeepPrimary;
-use super::{Planning, Promote, checks, flags, parts, refusal, transfer};
+use super::{Planning, Promote, checks, flags, parts, refusal};
 use crate::engine::{LeaderTransfer, OldPrimary};
 use crate::model::{Objection, PodName, Rule};
 use crate::plan::{Plan, RunId, Step};
@@ -29,9 +30,9 @@ pub enum Method<'a> {
     /// A primary that does not respond starts again with the volumes of a replica.
     FailoverByExchange(Box<FailoverByExchange<'a>>),
     /// An elected leader hands over to a chosen member.
-    Transfer { to: PodName },
-    /// An elected leader steps down, and the members elect another. A `requested` one is refused.
-    StepDown { requested: Option<PodName> },
+    Transfer(Box<Transfer>),
+    /// An elected leader steps down, and the members elect another.
+    StepDown(Box<StepDown>),
     /// A member becomes the leader of all its shards, in one step.
     LeadShards { to: PodName, step: Box<Step> },
     /// All members are made to replicate from one, which is promoted if there is no primary.
@@ -70,8 +71,8 @@ pub fn choose_method<'a>(
     }
 
     if let LeaderTransfer::StepDown(_) = leader_transfer {
-        let requested = requested.cloned();
-        return Ok(Choice::Method(Method::StepDown { requested }));
+        let step_down = StepDown::new(situation, requested, request);
+        return Ok(Choice::Method(Method::StepDown(Box::new(step_down))));
     }
 
     if let LeaderTransfer::OfShards(plan_step) = leader_transfer
@@ -82,7 +83,7 @@ pub fn choose_method<'a>(
             .and_then(|server| situation.with_answers(|answers| plan_step(answers, &server)))
             .map_err(|objection| refusal(situation, requested, request, vec![objection]))?;
         let Some(step) = step else {
-            return nothing_to_do(situation, to, "primary of its shards", request);
+            return nothing_to_do(situation, to, HeldRole::PrimaryOfShards, request);
         };
         return Ok(Choice::Method(Method::LeadShards {
             to: to.clone(),
@@ -104,31 +105,46 @@ pub fn choose_method<'a>(
 
     match requested {
         Some(to) if situation.is_sole_primary(to) => {
-            nothing_to_do(situation, to, "primary", request)
+            nothing_to_do(situation, to, HeldRole::Primary, request)
         }
-        Some(to) if situation.is_leader(to) => nothing_to_do(situation, to, "leader", request),
+        Some(to) if situation.is_leader(to) => {
+            nothing_to_do(situation, to, HeldRole::Leader, request)
+        }
         Some(_) | None => Ok(Choice::DependsOnCandidate),
     }
 }
 
-/// A script that passes `--expected-primary` or `--verify-write` takes success for their proof,
-/// also if nothing had to change.
+/// The role of a requested member that needs no promotion.
+#[derive(Clone, Copy)]
+pub(super) enum HeldRole {
+    Primary,
+    Leader,
+    PrimaryOfShards,
+}
+
+impl HeldRole {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Primary => "primary",
+            Self::Leader => "leader",
+            Self::PrimaryOfShards => "primary of its shards",
+        }
+    }
+}
+
 fn nothing_to_do<'a>(
     situation: &Situation<'_>,
     to: &PodName,
-    role: &str,
+    role: HeldRole,
     request: &Promote,
 ) -> Result<Choice<'a>, Refusal> {
-    let mut objections = Vec::from_iter(checks::check_expected(situation, None, request));
-    if request.verify_write {
-        let unsupported = flags::check_verify_write(situation);
-        objections.push(unsupported.unwrap_or_else(|| checks::primary_responds(to)));
-    }
+    let objections = flags::check_nothing_to_do(situation, to, role, request);
     if !objections.is_empty() {
         return Err(refusal(situation, Some(to), request, objections));
     }
     Ok(Choice::NothingToDo(format!(
-        "{to} is already the {role}: nothing to do"
+        "{to} is already the {}: nothing to do",
+        role.name()
     )))
 }
 
@@ -143,7 +159,8 @@ impl<'a> Method<'a> {
         request: &Promote,
     ) -> Result<Self, Objection> {
         if transfer::applies(situation) {
-            return Ok(Self::Transfer { to: to.clone() });
+            let transfer = Transfer::new(situation, to, request)?;
+            return Ok(Self::Transfer(Box::new(transfer)));
         }
 
         let old_primary = parts::find_old_primary(situation, to, request)?;
@@ -169,7 +186,7 @@ impl<'a> Method<'a> {
         })
     }
 
-    /// Checks the request, and makes the plan.
+    /// Checks the request, and makes the plan of a [`Choice::Method`].
     ///
     /// # Errors
     /// If any check refuses it.
@@ -180,24 +197,38 @@ impl<'a> Method<'a> {
         id: RunId,
         now: Timestamp,
     ) -> Result<Plan, Refusal> {
-        let refuse = |objections| self.refusal(situation, request, objections);
         let objections = self.objections(situation, request);
+        self.plan_unless_refused(
+            objections,
+            &Planning {
+                situation,
+                request,
+                id,
+                now,
+            },
+        )
+    }
+
+    /// Makes the plan if all `objections` are overridden, and lists them in it.
+    pub(super) fn plan_unless_refused(
+        &self,
+        objections: Vec<Objection>,
+        planning: &Planning<'_>,
+    ) -> Result<Plan, Refusal> {
+        let Planning {
+            situation, request, ..
+        } = planning;
+        let refuse = |objections| self.refusal(situation, request, objections);
         let accepted = request.overrides.accept(objections).map_err(refuse)?;
 
-        let planning = &Planning {
-            situation,
-            request,
-            id,
-            now,
-        };
         let planned = match self {
             Self::Switchover(switchover) => switchover.plan(planning),
             Self::Exchange(exchange) => exchange.plan(planning),
             Self::Election(election) => election.plan(planning),
             Self::Failover(failover) => failover.plan(planning),
             Self::FailoverByExchange(failover) => failover.plan(planning),
-            Self::Transfer { to } => transfer::plan_transfer(planning, to),
-            Self::StepDown { requested } => transfer::plan_step_down(planning, requested.as_ref()),
+            Self::Transfer(transfer) => transfer.plan(planning),
+            Self::StepDown(step_down) => step_down.plan(planning),
             Self::LeadShards { to, step } => Ok(transfer::plan_lead_shards(planning, to, step)),
             Self::Repair(repair) => Ok(repair.plan(planning)),
             Self::KeepPrimary(keep) => keep.plan(planning),
@@ -209,19 +240,13 @@ impl<'a> Method<'a> {
         Ok(plan.with_step_timeout(request.step_timeout))
     }
 
-    /// The checks that are common to all methods, followed by the method's own. Overrides are not
-    /// applied yet.
+    /// All reasons against a [`Choice::Method`]. Overrides are not applied yet.
     pub fn objections(&self, situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
         let mut found = checks::check_statefulsets(situation);
         if let Self::Recovery { .. } = self {
             // A rollout cannot end before the cluster runs.
             found.retain(|objection| objection.rule != Rule::Rollout);
         }
-        found.extend(checks::check_expected(
-            situation,
-            self.old_primary(),
-            request,
-        ));
         found.extend(flags::check(situation, self, request));
         found.extend(self.own_objections(situation, request));
         found
@@ -233,15 +258,13 @@ impl<'a> Method<'a> {
         request: &Promote,
     ) -> Vec<Objection> {
         match self {
-            Self::Switchover(switchover) => switchover.objections(situation, request),
-            Self::Exchange(exchange) => exchange.objections(situation, request),
-            Self::Election(election) => election.objections(situation, request),
-            Self::Failover(failover) => failover.objections(situation, request),
-            Self::FailoverByExchange(failover) => failover.objections(situation, request),
-            Self::Transfer { to } => transfer::objections(situation, to, request),
-            Self::StepDown { .. } => {
-                Vec::from_iter(transfer::find_leader(situation, request).err())
-            }
+            Self::Switchover(switchover) => switchover.parts.objections_to_role_change(situation),
+            Self::Exchange(exchange) => exchange.parts.objections_to_switchover(situation),
+            Self::Election(election) => election.parts.objections_to_role_change(situation),
+            Self::Failover(failover) => failover.objections(situation),
+            Self::FailoverByExchange(failover) => failover.objections(situation),
+            Self::Transfer(transfer) => transfer.objections(situation),
+            Self::StepDown(step_down) => step_down.objections(),
             Self::LeadShards { .. } => Vec::new(),
             Self::Repair(repair) => repair.objections(situation, request),
             Self::KeepPrimary(keep) => keep.objections(situation, request),
@@ -257,8 +280,8 @@ impl<'a> Method<'a> {
             Self::Election(election) => Some(&election.parts.from),
             Self::Failover(failover) => Some(&failover.parts.from),
             Self::FailoverByExchange(failover) => Some(&failover.parts.from),
-            Self::Transfer { .. }
-            | Self::StepDown { .. }
+            Self::Transfer(_)
+            | Self::StepDown(_)
             | Self::LeadShards { .. }
             | Self::Repair(_)
             | Self::KeepPrimary(_)
@@ -282,8 +305,9 @@ impl<'a> Method<'a> {
             Self::Election(election) => Some(&election.parts.to),
             Self::Failover(failover) => Some(&failover.parts.to),
             Self::FailoverByExchange(failover) => Some(&failover.parts.to),
-            Self::Transfer { to } | Self::LeadShards { to, .. } => Some(to),
-            Self::StepDown { requested } => requested.as_ref(),
+            Self::Transfer(transfer) => Some(&transfer.to),
+            Self::StepDown(step_down) => step_down.requested.as_ref(),
+            Self::LeadShards { to, .. } => Some(to),
             Self::Repair(repair) => {
                 let primary = repair.primary.name();
                 return named(&format!("repair with {primary} as the primary"), objections);

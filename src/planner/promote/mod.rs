@@ -98,7 +98,7 @@ pub fn promote(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    candidates::check_replaceable(situation, request)?;
+    let mut objections = candidates::check_replaceable(situation, request)?;
     let refuse = |objection| refusal(situation, Some(to), request, vec![objection]);
     if !candidates::followers(situation)
         .iter()
@@ -107,7 +107,17 @@ pub fn promote(
         return Err(refuse(candidates::not_a_replica(situation, to)));
     }
     let method = Method::for_candidate(situation, to, request).map_err(refuse)?;
-    method.plan(situation, request, id, now)
+    objections.extend(flags::check(situation, &method, request));
+    objections.extend(method.own_objections(situation, request));
+    method.plan_unless_refused(
+        objections,
+        &Planning {
+            situation,
+            request,
+            id,
+            now,
+        },
+    )
 }
 
 /// The StatefulSet that a promotion changes most, and that gets its journal: the StatefulSet of the

@@ -59,6 +59,24 @@ impl<Details> PlanParts<Details> {
         found
     }
 
+    /// The reasons against replacing a running primary, which the candidate must catch up with.
+    pub(super) fn objections_to_switchover(&self, situation: &Situation<'_>) -> Vec<Objection> {
+        let mut found = Vec::from_iter(candidates::check_ready(situation, &self.to));
+        found.extend(candidates::check_lag(situation, &self.to));
+        found.extend(self.objections(situation));
+        found
+    }
+
+    /// The reasons against a switchover in which the two members change roles instead of volumes.
+    pub(super) fn objections_to_role_change(&self, situation: &Situation<'_>) -> Vec<Objection> {
+        let mut found = self.objections_to_switchover(situation);
+        found.extend(role_reset::check_roles_last(
+            situation,
+            [&self.from, &self.to],
+        ));
+        found
+    }
+
     /// Makes a plan with its summary and notes, but without steps.
     ///
     /// # Errors

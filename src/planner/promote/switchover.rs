@@ -1,10 +1,10 @@
 //! A switchover in which the primary and a replica change roles, and clients are redirected.
 
+use super::Planning;
 use super::clients::plan_routing;
 use super::old_primary::record_safe_restart;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
-use super::{Planning, Promote, candidates, checks, role_reset};
 use crate::engine::{MemberServer, PromotionRequest, Redirect, SwitchoverDetails};
 use crate::model::Objection;
 use crate::plan::{Check, Effect, Goal, Outage, Phase, Plan, RolesHave, SafeTo};
@@ -31,20 +31,6 @@ impl Switchover {
         Self {
             parts: PlanParts::new(from, members, promotion, clients),
         }
-    }
-
-    pub(super) fn objections(
-        &self,
-        situation: &Situation<'_>,
-        request: &Promote,
-    ) -> Vec<Objection> {
-        let PlanParts { from, to, .. } = &self.parts;
-        let mut found = checks::check_roles(situation, request);
-        found.extend(candidates::check_ready(situation, to));
-        found.extend(candidates::check_lag(situation, to));
-        found.extend(self.parts.objections(situation));
-        found.extend(role_reset::check_roles_last(situation, [from, to]));
-        found
     }
 
     pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {

@@ -2,7 +2,7 @@
 //! follow by themselves.
 
 use super::{Planning, Promote, candidates, checks, member_server, phases};
-use crate::engine::{LeaderTransfer, Leadership, Transfer, TransferRequest};
+use crate::engine::{self, LeaderTransfer, Leadership, TransferRequest};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
 use crate::plan::{Check, Goal, Outage, Phase, Plan, Step, Timeout, Undo};
@@ -16,72 +16,99 @@ pub(super) fn applies(situation: &Situation<'_>) -> bool {
     situation.engine.leader_transfer.planner().is_some()
 }
 
-/// The reasons against a transfer to a member.
-pub(super) fn objections(
-    situation: &Situation<'_>,
-    to: &PodName,
-    request: &Promote,
-) -> Vec<Objection> {
-    let leader = match find_leader(situation, request) {
-        Ok(leader) => leader,
-        Err(objection) => return vec![objection],
-    };
-    let mut found = Vec::from_iter(candidates::check_ready(situation, to));
-    found.extend(ask_engine(situation, &leader, Some(to), request).err());
-    found
+/// See [`Method::Transfer`](super::Method::Transfer).
+pub struct Transfer {
+    from: PodName,
+    pub(super) to: PodName,
+    /// The engine's objection is kept, so that a refusal shows it together with the others.
+    steps: Result<engine::Transfer, Objection>,
 }
 
-/// The leader hands over to a chosen member.
-pub(super) fn plan_transfer(planning: &Planning<'_>, to: &PodName) -> Result<Plan, Vec<Objection>> {
-    let Planning {
-        situation, request, ..
-    } = planning;
-    let from = find_leader(situation, request).map_err(|objection| vec![objection])?;
-    let transfer =
-        ask_engine(situation, &from, Some(to), request).map_err(|objection| vec![objection])?;
+impl Transfer {
+    pub(super) fn new(
+        situation: &Situation<'_>,
+        to: &PodName,
+        request: &Promote,
+    ) -> Result<Self, Objection> {
+        let from = find_leader(situation, request)?;
+        let steps = ask_engine(situation, &from, Some(to), request);
+        Ok(Self {
+            from,
+            to: to.clone(),
+            steps,
+        })
+    }
 
-    let goal = Goal::Promote {
-        from: Some(from),
-        to: to.clone(),
-        failover: false,
-    };
-    let plan = hand_over(
-        planning,
-        goal,
-        transfer,
-        Leadership::Leads.check(to.as_str()),
-    );
-    Ok(phases::rechecking(plan, to))
+    pub(super) fn objections(&self, situation: &Situation<'_>) -> Vec<Objection> {
+        // No step of a transfer waits for the new leader to become ready.
+        let mut found = Vec::from_iter(candidates::check_ready_now(situation, &self.to));
+        if let Err(objection) = &self.steps {
+            found.push(objection.clone());
+        }
+        found
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let Self { from, to, steps } = self;
+        let steps = steps.clone().map_err(|objection| vec![objection])?;
+        let goal = Goal::Promote {
+            from: Some(from.clone()),
+            to: to.clone(),
+            failover: false,
+        };
+        let plan = hand_over(planning, goal, steps, Leadership::Leads.check(to.as_str()));
+        Ok(phases::rechecking(plan, to))
+    }
 }
 
-/// The leader steps down, and the members elect another.
-pub(super) fn plan_step_down(
-    planning: &Planning<'_>,
-    requested: Option<&PodName>,
-) -> Result<Plan, Vec<Objection>> {
-    let Planning {
-        situation, request, ..
-    } = planning;
-    let from = find_leader(situation, request).map_err(|objection| vec![objection])?;
-    if candidates::followers(situation).is_empty() {
-        return Err(vec![
-            Rule::NoReplica.permanent(format!("no member follows {from}")),
-        ]);
-    }
-    let transfer =
-        ask_engine(situation, &from, requested, request).map_err(|objection| vec![objection])?;
+/// See [`Method::StepDown`](super::Method::StepDown).
+pub struct StepDown {
+    /// The member of `--to`, which is refused.
+    pub(super) requested: Option<PodName>,
+    leader: Result<PodName, Objection>,
+}
 
-    let goal = Goal::StepDown { pod: from.clone() };
-    let mut plan = hand_over(
-        planning,
-        goal,
-        transfer,
-        Leadership::IsLed.check(from.as_str()),
-    );
-    if let Some(first) = plan.steps_mut().next() {
-        first.requires.push(Leadership::Leads.check(from.as_str()));
+impl StepDown {
+    pub(super) fn new(
+        situation: &Situation<'_>,
+        requested: Option<&PodName>,
+        request: &Promote,
+    ) -> Self {
+        Self {
+            requested: requested.cloned(),
+            leader: find_leader(situation, request),
+        }
     }
-    Ok(plan)
+
+    pub(super) fn objections(&self) -> Vec<Objection> {
+        Vec::from_iter(self.leader.clone().err())
+    }
+
+    pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
+        let Planning {
+            situation, request, ..
+        } = planning;
+        let from = self.leader.clone().map_err(|objection| vec![objection])?;
+        if candidates::followers(situation).is_empty() {
+            return Err(vec![
+                Rule::NoReplica.permanent(format!("no member follows {from}")),
+            ]);
+        }
+        let transfer = ask_engine(situation, &from, self.requested.as_ref(), request)
+            .map_err(|objection| vec![objection])?;
+
+        let goal = Goal::StepDown { pod: from.clone() };
+        let mut plan = hand_over(
+            planning,
+            goal,
+            transfer,
+            Leadership::IsLed.check(from.as_str()),
+        );
+        if let Some(first) = plan.steps_mut().next() {
+            first.requires.push(Leadership::Leads.check(from.as_str()));
+        }
+        Ok(plan)
+    }
 }
 
 /// A member becomes the leader of all its shards.
@@ -96,7 +123,12 @@ pub(super) fn plan_lead_shards(planning: &Planning<'_>, to: &PodName, step: &Ste
     }])
 }
 
-fn hand_over(planning: &Planning<'_>, goal: Goal, transfer: Transfer, is_done: Check) -> Plan {
+fn hand_over(
+    planning: &Planning<'_>,
+    goal: Goal,
+    transfer: engine::Transfer,
+    is_done: Check,
+) -> Plan {
     let undo = Undo::NotNeeded {
         why: "another `promote` moves the role again".to_owned(),
     };
@@ -157,7 +189,7 @@ fn ask_engine(
     leader: &PodName,
     to: Option<&PodName>,
     request: &Promote,
-) -> Result<Transfer, Objection> {
+) -> Result<engine::Transfer, Objection> {
     let title = situation.engine.title;
     let leader_transfer = situation.engine.leader_transfer;
     let Some(plan) = leader_transfer.planner() else {
