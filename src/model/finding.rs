@@ -293,7 +293,7 @@ pub struct Remedy {
     pub command: Option<Command>,
     /// The action without its remark.
     #[serde(skip)]
-    brief: Text,
+    pub(crate) brief: Text,
 }
 
 impl Remedy {

@@ -193,9 +193,9 @@ pub struct MergedFinding {
     pub others: Vec<Subject>,
     /// The name of `subject` in a list.
     #[serde(skip)]
-    name: String,
+    pub(crate) name: String,
     #[serde(skip)]
-    form: Form,
+    pub(crate) form: Form,
 }
 
 impl From<Finding> for MergedFinding {
