@@ -48,6 +48,7 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	tests/bench/promote
 	tests/bench/restart
 	EXCHANGE=1 tests/bench/restart
+	tests/bench/exchange
 	tests/bench/pooler
 	tests/bench/migrate
 	tests/bench/mover

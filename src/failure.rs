@@ -62,6 +62,9 @@ impl FailureKind {
 pub struct Failure {
     /// Decides the exit code.
     pub kind: FailureKind,
+    /// If a run keeps writes down: the line before all others, with the command that ends the
+    /// outage.
+    pub outage: Option<Text>,
     /// What happened, as a lower-case fragment; empty if it was printed already.
     pub message: Text,
     /// Lines that a view has formatted, printed after the message. The message itself is always one
@@ -81,6 +84,7 @@ impl Failure {
     pub fn new(kind: FailureKind, message: impl Into<Text>) -> Self {
         Self {
             kind,
+            outage: None,
             message: message.into(),
             details: String::new(),
             hints: Vec::new(),
@@ -112,6 +116,14 @@ impl Failure {
     pub fn hint(mut self, hint: impl Into<Text>) -> Self {
         self.hints.push(hint.into());
         self
+    }
+
+    /// The outage and the message in one paragraph.
+    pub fn summary(&self) -> Text {
+        match &self.outage {
+            Some(outage) => text!("{}; {}", outage, self.message),
+            None => self.message.clone(),
+        }
     }
 
     /// The exit code of its kind.

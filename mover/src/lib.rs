@@ -65,6 +65,8 @@ mod manifest;
 #[cfg(target_os = "linux")]
 mod metadata;
 #[cfg(target_os = "linux")]
+mod owners;
+#[cfg(target_os = "linux")]
 mod pass;
 #[cfg(target_os = "linux")]
 mod progress;

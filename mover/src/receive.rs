@@ -63,7 +63,7 @@ pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<
         port,
     });
     let state = Arc::new(ServerState {
-        session: Session::new(root),
+        session: Session::new(root, request.take_ownership),
         config,
         has_control: AtomicBool::new(false),
         sender: request.sender,

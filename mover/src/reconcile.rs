@@ -4,15 +4,14 @@
 use std::collections::HashMap;
 use std::os::fd::OwnedFd;
 
-use rustix::fs::{AtFlags, Dev, FileType, Gid, Mode, OFlags, makedev};
+use rustix::fs::{AtFlags, Dev, FileType, Mode, OFlags, makedev};
 use rustix::io::Errno;
 
 use super::entry::{Entry, Kind, Node};
-use super::event::FaultKind;
-use super::fault::{DisplayPath, Fault};
+use super::fault::Fault;
 use super::frame::ExistingFile;
 use super::listing::Listing;
-use super::metadata::{chmod, is_foreign_root};
+use super::metadata::chmod;
 use super::root::Root;
 use super::walk::ScannedEntry;
 
@@ -28,42 +27,6 @@ pub(super) struct Reconciliation {
     pub(super) existing_files: Vec<ExistingFile>,
     /// Number of removed entries.
     pub(super) removed: u64,
-}
-
-/// Refuses files whose owner this process cannot set, before anything is written. `root_entry` is
-/// the root of the volume: it may belong to another user if source and target have the same one.
-pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Result<(), Fault> {
-    let euid = rustix::process::geteuid();
-    if euid.is_root() {
-        return Ok(());
-    }
-    let mut groups =
-        rustix::process::getgroups().map_err(|errno| Fault::system("list the groups", errno))?;
-    groups.push(rustix::process::getegid());
-    let existing = &root_entry.entry.metadata;
-    for entry in listing.entries() {
-        let metadata = &entry.metadata;
-        if is_foreign_root(entry)
-            && (metadata.owner, metadata.group) == (existing.owner, existing.group)
-        {
-            continue;
-        }
-        let foreign = if metadata.owner != euid.as_raw() {
-            format!("owner {}", metadata.owner)
-        } else if !groups.contains(&Gid::from_raw(metadata.group)) {
-            format!("group {}", metadata.group)
-        } else {
-            continue;
-        };
-        let message = format!(
-            "{} belongs to {foreign}: only root can set other owners and groups; this mover runs \
-             as user {}",
-            DisplayPath(&entry.path),
-            euid.as_raw()
-        );
-        return Err(Fault::new(FaultKind::Permission, message));
-    }
-    Ok(())
 }
 
 /// Reconciles the tree; `existing` is its current listing.

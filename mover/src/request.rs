@@ -53,6 +53,18 @@ pub enum Extent {
     Full,
 }
 
+/// The entries of other users and groups that a receiver without root creates as its own. It
+/// refuses all others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TakeOwnership {
+    /// Directories and empty files of root. The kubelet creates such a directory for a `subPath`,
+    /// and the container runtime creates both for a mount inside the volume.
+    #[default]
+    MountPoints,
+    All,
+}
+
 /// The request for the receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -75,6 +87,9 @@ pub struct ReceiveRequest {
     /// How long to wait for the sender.
     #[serde(default = "wait_seconds")]
     pub wait_seconds: u32,
+    /// Which entries may get another owner or group than on the source.
+    #[serde(default)]
+    pub take_ownership: TakeOwnership,
 }
 
 /// The request for the sender. A verification takes the same request and reads only the index.

@@ -13,7 +13,9 @@ use super::fault::Fault;
 use super::frame::{BATCH_BYTES, ExistingFile, Frame, Purpose};
 use super::free_space;
 use super::listing::Listing;
-use super::reconcile::{check_owners, reconcile};
+use super::owners::{check_owners, take_ownership};
+use super::reconcile::reconcile;
+use super::request::TakeOwnership;
 use super::root::Root;
 use super::settle::settle;
 use super::walk::{OnVanished, walk};
@@ -25,6 +27,7 @@ const EXISTING_FILES_PER_FRAME: usize = BATCH_BYTES / 24;
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) root: Root,
+    ownership: TakeOwnership,
     listing: OnceLock<Listing>,
     /// Files written since the last sync.
     pub(super) touched: Mutex<HashSet<u32>>,
@@ -35,9 +38,10 @@ pub(super) struct Session {
 
 impl Session {
     /// Starts a session for a volume.
-    pub(super) fn new(root: Root) -> Self {
+    pub(super) fn new(root: Root, ownership: TakeOwnership) -> Self {
         Self {
             root,
+            ownership,
             listing: OnceLock::new(),
             touched: Mutex::default(),
             written: AtomicU64::new(0),
@@ -120,6 +124,7 @@ impl Session {
                 other => return Err(unexpected(&other)),
             }
         }
+        take_ownership(&mut entries, self.ownership)?;
         let listing = Listing::accept(entries)?;
         self.listing
             .set(listing)

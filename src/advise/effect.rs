@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::model::{
     Call, Change, Claim, ClaimPolicy, ClaimReference, FENCE_LABEL, HELPER_LABEL, Meta, Namespace,
     Node, NodeName, OUT_OF_SERVICE_TAINT, Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL,
-    Selector, Snapshot, Taint, UpdateStrategy, Volume, VolumeName, Workload, WorkloadName,
+    Selector, Snapshot, Taint, Uid, UpdateStrategy, Volume, VolumeName, Workload, WorkloadName,
+    keeper_name,
 };
 
 /// Applies a call, if it is a change by kubectl. An object that the snapshot lacks is not changed.
@@ -20,6 +21,14 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
     match change {
         Change::DeletePod(pod) => replace_pod(snapshot, pod.as_str())?,
         Change::ForceDeletePod(name) => delete_pods(snapshot, |pod| pod.name() == *name),
+        Change::UnfencePod(name) => {
+            for pod in snapshot.pods.iter_mut().filter(|pod| pod.name() == *name) {
+                pod.meta.finalizers.clear();
+            }
+            delete_pods(snapshot, |pod| {
+                pod.name() == *name && pod.meta.deleting.is_some()
+            });
+        }
         Change::CopyPod { .. } | Change::RestartProxy(_) => {}
         Change::LabelPod { pod, labels } => relabel(snapshot, pod.as_str(), labels),
         Change::DeleteHelpers { run, with_claims } => {
@@ -35,12 +44,18 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
                 "Retain".clone_into(&mut volume.reclaim_policy);
             });
         }
-        Change::ReleaseVolume {
+        Change::KeepCopy {
             volume,
+            claim,
             retained_for,
-            ..
         } => change_volume(snapshot, volume, |volume| {
-            "Released".clone_into(&mut volume.phase);
+            "Available".clone_into(&mut volume.phase);
+            volume.keeper = Some(keeper_name(claim.as_str(), &volume.meta.name).into());
+            volume.claim = Some(ClaimReference {
+                namespace: namespace.clone(),
+                name: claim.clone(),
+                uid: Uid::default(),
+            });
             volume.meta.labels.remove(HELPER_LABEL);
             volume
                 .meta
@@ -50,6 +65,7 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
         Change::UnfenceVolume { volume, claim, uid } => {
             change_volume(snapshot, volume, |volume| {
                 volume.meta.labels.remove(FENCE_LABEL);
+                volume.keeper = None;
                 "Bound".clone_into(&mut volume.phase);
                 volume.claim = Some(ClaimReference {
                     namespace: namespace.clone(),
@@ -217,9 +233,9 @@ fn delete_claims(
         {
             return Err(format!("pod/{} uses pvc/{name}", pod.meta.name));
         }
-        snapshot
-            .volumes
-            .retain(|volume| claim.volume != Some(volume.name()));
+        snapshot.volumes.retain(|volume| {
+            claim.volume != Some(volume.name()) || is_bound_elsewhere(volume, &claim)
+        });
     }
     Ok(())
 }
@@ -298,4 +314,12 @@ fn scale(snapshot: &mut Snapshot, name: &WorkloadName, replicas: u32) -> Result<
             .is_some_and(|own| !set.ordinals().contains(&own))
     });
     Ok(())
+}
+
+/// A keeper still names a volume that was returned to its member.
+fn is_bound_elsewhere(volume: &Volume, claim: &Claim) -> bool {
+    volume
+        .claim
+        .as_ref()
+        .is_some_and(|reference| reference.name != claim.name())
 }

@@ -43,7 +43,7 @@ const MENDED_AT_ONCE: [Code; 7] = [
 ];
 
 /// The commands of these findings depend on the journal of a run, which a snapshot does not have.
-const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
+const FROM_JOURNAL: [Code; 3] = [Code::WritesDown, Code::UnfinishedRun, Code::RunLeftover];
 
 /// Checks the commands in the reports of one database.
 pub fn check_commands(
@@ -61,12 +61,18 @@ pub fn check_commands(
         .iter()
         .flatten()
         .filter(|run| reports.iter().any(|one| one.head.uid == run.workload));
+    let is_failover_blocked = runs
+        .clone()
+        .any(|run| run.state.blocks_changes() && !run.yields_to_failover);
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
     let mut objections = reports
         .iter()
         .flat_map(|report| &report.rows)
         .flat_map(|row| &row.objections);
     let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
+    if let Some(first) = reports.first_mut() {
+        proposal::note_forbidden_failover(snapshot, criteria, container, first);
+    }
     for report in reports {
         if !has_unfinished_run {
             proposal::suggest_switchover(snapshot, criteria, container, report);
@@ -81,6 +87,7 @@ pub fn check_commands(
                 finding: finding.reference(),
                 all: &all,
                 has_unfinished_run,
+                is_failover_blocked,
                 may_start_second_primary,
             }
             .check(finding);
@@ -109,6 +116,8 @@ struct Checker<'a> {
     all: &'a [MergedFinding],
     /// Whether a run blocks all other changes by this program.
     has_unfinished_run: bool,
+    /// Whether that run blocks a failover, too.
+    is_failover_blocked: bool,
     /// Whether a member that is down may be the former primary.
     may_start_second_primary: bool,
 }
@@ -182,7 +191,10 @@ impl Checker<'_> {
         let change = match call {
             Call::Read(..)
             | Call::Exec { .. }
-            | Call::Plugin(_, Request::Resume(_) | Request::Undo(_)) => return None,
+            | Call::Plugin(_, Request::Resume(_) | Request::Undo(_) | Request::EndPause(_)) => {
+                return None;
+            }
+            Call::Plugin(_, Request::Failover(_)) if !self.is_failover_blocked => return None,
             Call::Plugin(..) => {
                 let why =
                     "not before the unfinished run has ended, or is closed with `undo --abandon`";
@@ -288,6 +300,7 @@ fn starts_member(call: &Call) -> bool {
                 | Change::ReturnToService(_)
                 | Change::RemoveTaint { .. }
                 | Change::UnfenceVolume { .. }
+                | Change::UnfencePod(_)
         ),
     }
 }

@@ -7,7 +7,8 @@ use crate::analyze::report::Report;
 use crate::engine::AcceptedLoss;
 use crate::engines;
 use crate::model::{
-    Command, Objection, ObjectionKind, Overrides, PodName, Request, Rule, Snapshot, Uid,
+    Code, Command, Finding, Gap, Objection, ObjectionKind, Overrides, PodName, Request, Rule,
+    Severity, Snapshot, Subject, Uid,
 };
 use crate::phrase::text;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
@@ -52,6 +53,40 @@ pub(super) fn suggest_switchover(
         };
         blocker.next = Some(Box::new(Command::plugin(&head.namespace, switchover)));
     }
+}
+
+/// Adds a note if a failover would need permissions that the user lacks, while there is time to ask
+/// for them.
+pub(super) fn note_forbidden_failover(
+    snapshot: &Snapshot,
+    criteria: &Criteria,
+    container: Option<&str>,
+    report: &mut Report,
+) {
+    if !snapshot.are_volumes_read_only && !snapshot.gaps.iter().any(Gap::needs_cluster_role) {
+        return;
+    }
+    let snapshot = snapshot.around(&report.head.uid);
+    let Some(situation) = Situation::new(&snapshot, &report.head.uid, container, criteria) else {
+        return;
+    };
+    let Some(objection) = planner::check_failover_permitted(&situation) else {
+        return;
+    };
+
+    let mut note = Finding::sentence(
+        Severity::Note,
+        Code::FailoverForbidden,
+        Subject::Set(report.head.name.clone()),
+        "a failover would be refused with your permissions",
+    )
+    .evidence(objection.reason)
+    .why(objection.requirement);
+    if let Some(fix) = objection.fix {
+        note = note.option(fix, None);
+    }
+    let after_causes = report.causes().count();
+    report.findings.insert(after_causes, note.into());
 }
 
 impl Checker<'_> {
@@ -118,7 +153,7 @@ impl Checker<'_> {
                 },
             ),
             // Only a journal could object, and a snapshot has none.
-            Request::Resume(_) | Request::Undo(_) => Some(Vec::new()),
+            Request::Resume(_) | Request::Undo(_) | Request::EndPause(_) => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
             Request::Cleanup(_) => {
                 let objections =

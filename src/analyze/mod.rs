@@ -22,13 +22,13 @@ pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 pub(crate) use facts::reach::volume_nodes_hint;
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
-pub(crate) use facts::state::{broken_reason, start_failure};
+pub(crate) use facts::state::{broken_reason, is_kubelet_silent, start_failure};
 
 use itertools::Itertools;
 
 use crate::model::{
     Code, ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid,
-    Workload,
+    Workload, WritePause, Writes,
 };
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
@@ -171,6 +171,13 @@ impl<'a> Analysis<'a> {
         let (recognised, topology) = members::read(&database, self.criteria);
         analyse(&database, &recognised, topology, self.criteria)
     }
+
+    /// Whether the clients of a database can write, although a journal shows a pause.
+    pub fn writes(&self, sets: &[&Workload], pause: &WritePause) -> Writes {
+        let analysed = self.database(sets);
+        let database = DatabaseContext::new(&self.index, sets);
+        findings::pause::writes(&database, &analysed.topology, &analysed.sets, pause)
+    }
 }
 
 /// The facts of a database, with its members.
@@ -240,7 +247,7 @@ fn analyse(
     };
     let mut sets: Vec<Facts> = database.sets.iter().map(of_set).collect();
     findings::causes::link(database, &topology, &mut sets);
-    findings::runs::attribute(database, &mut sets);
+    findings::runs::attribute(database, &topology, &mut sets);
     let verdict = verdict::describe(database, &topology, &replication, &sets);
     for set in &mut sets {
         set.head.verdict = verdict.clone();

@@ -147,7 +147,12 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
                 format!("cannot start the event loop: {error}"),
             )
         })
-        .and_then(|runtime| runtime.block_on(command.run(&context)));
+        .and_then(|runtime| {
+            let outcome = runtime.block_on(command.run(&context));
+            // A credential plugin that hangs must not keep the program from ending.
+            runtime.shutdown_background();
+            outcome
+        });
     finish(outcome, &context.ui)
 }
 
@@ -198,6 +203,9 @@ fn finish(outcome: Result<(), Failure>, ui: &Ui) -> ExitCode {
     let Err(failure) = outcome else {
         return ExitCode::SUCCESS;
     };
+    if let Some(outage) = &failure.outage {
+        ui.error(outage);
+    }
     if !failure.message.is_empty() {
         ui.error(&failure.message);
     }

@@ -292,6 +292,17 @@ impl Cluster {
         }
     }
 
+    /// Lists the pods of all namespaces on a node.
+    pub(crate) async fn pods_on(&self, node: &str) -> Result<Vec<Stored<Pod>>, ClusterError> {
+        let pods = self.api::<Pod>(&Scope::All);
+        // Version 0 is served from the cache of the API server, which has an index of the nodes.
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair("fieldSelector", &format!("spec.nodeName={node}"))
+            .append_pair("resourceVersion", "0")
+            .finish();
+        pods.list_at(&format!("{}?{query}", pods.path)).await
+    }
+
     /// Evicts a pod, if it has this uid. A missing pod is not an error. Returns `false` if a PDB
     /// does not allow the eviction now.
     pub(crate) async fn evict(
@@ -307,7 +318,11 @@ impl Cluster {
             "metadata": {"name": name, "namespace": namespace},
             "deleteOptions": {"preconditions": {"uid": uid}, "dryRun": mode.dry_run()},
         });
-        let path = format!("{}/{name}/eviction", self.namespaced::<Pod>(namespace).path);
+        let mut path = format!("{}/{name}/eviction", self.namespaced::<Pod>(namespace).path);
+        if mode == RequestMode::DryRun {
+            // Admission webhooks see only the option of the request, and may have side effects.
+            path.push_str(&mode.query());
+        }
         match self
             .write(Method::POST, &path, JSON, &eviction, "create pods/eviction")
             .await

@@ -3,8 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use jiff::Timestamp;
 use kube::Client;
 use kube::config::ExecConfig;
+use secrecy::ExposeSecret;
 
 use super::error::{describe_auth, is_file_error, root_cause};
 use super::kubeconfig::{self, KubeconfigEntry};
@@ -142,6 +145,7 @@ pub(super) struct Connection {
     pub(super) server: String,
     pub(super) context: Option<String>,
     pub(super) namespace: String,
+    pub(super) token_expiry: Option<Timestamp>,
 }
 
 /// Creates a client. Credential plugins run here, before any progress line, because they may prompt
@@ -162,6 +166,8 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
     }
     let namespace = config.default_namespace.clone();
     let plugin = config.auth_info.exec.clone();
+    let token = config.auth_info.token.as_ref();
+    let token_expiry = token.and_then(|token| expiry_of(token.expose_secret()));
     let client = tokio::task::spawn_blocking(move || Client::try_from(config))
         .await
         .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
@@ -171,7 +177,18 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
         server,
         context,
         namespace,
+        token_expiry,
     })
+}
+
+/// When a token expires, if it is a JWT.
+/// <https://www.rfc-editor.org/rfc/rfc7519#section-4.1.4>
+fn expiry_of(token: &str) -> Option<Timestamp> {
+    let payload = BASE64_URL_SAFE_NO_PAD
+        .decode(token.split('.').nth(1)?)
+        .ok()?;
+    let claims: serde_json::Value = serde_json::from_slice(&payload).ok()?;
+    Timestamp::from_second(claims["exp"].as_i64()?).ok()
 }
 
 fn to_cluster_error(

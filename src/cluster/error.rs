@@ -163,6 +163,12 @@ impl ClusterError {
         matches!(self, Self::Server { message, .. } if message.contains("exceeded quota"))
     }
 
+    /// Whether an object cannot be created because its namespace is being deleted.
+    pub(crate) fn is_namespace_terminating(&self) -> bool {
+        let marker = "because it is being terminated";
+        matches!(self, Self::Server { message, .. } if message.contains(marker))
+    }
+
     /// Whether the same request may succeed a moment later.
     pub fn is_transient(&self) -> bool {
         match self {
@@ -217,7 +223,14 @@ fn is_version_conflict(message: &str) -> bool {
 /// Whether an admission policy refused the request, not RBAC:
 /// `pods "x" is forbidden: exceeded quota: ...` has the reason.
 fn is_admission_denial(message: &str) -> bool {
-    message.contains(" is forbidden: ") && !message.contains(" cannot ")
+    if message.starts_with("admission webhook ") {
+        return true;
+    }
+    let Some((_, reason)) = message.split_once(" is forbidden: ") else {
+        return false;
+    };
+    let is_rbac = reason.starts_with("User \"") && reason.contains("\" cannot ");
+    !is_rbac
 }
 
 /// Describes the failure of a credential plugin, without its command line, environment and standard
@@ -356,5 +369,7 @@ mod tests {
         let user = "pods is forbidden: User \"eve\" cannot create resource \"pods\" in API group \
                     \"\" in the namespace \"shop\"";
         assert_eq!(refused(user), "forbidden: create pods");
+        let policy = "pods \"x\" is forbidden: policy 'p' denied request: pods cannot be created";
+        assert!(refused(policy).contains("pods cannot be created"));
     }
 }

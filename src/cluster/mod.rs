@@ -12,11 +12,12 @@ mod list;
 mod logs;
 mod pending;
 mod proxy;
+mod retry;
 mod stopwatch;
 mod stored;
 mod usage;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,7 +55,11 @@ const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_
 
 /// A connection to a cluster.
 pub struct Cluster {
-    client: Client,
+    client: RefCell<Client>,
+    /// The flags with which the credentials are loaded again.
+    reconnect: Option<Box<ConnectArgs>>,
+    token_expiry: Cell<Option<jiff::Timestamp>>,
+    errors: retry::RecentErrors,
     server: String,
     context: Option<String>,
     namespace: String,
@@ -80,8 +85,17 @@ impl Cluster {
     /// If there is no usable cluster or no credentials. No request is sent yet.
     pub async fn connect(args: &ConnectArgs) -> Result<Self, ClusterError> {
         let connection = connect::connect(args).await?;
+        // The current context may change during a run, and the terminal may be gone.
+        let reconnect = ConnectArgs {
+            context: connection.context.clone().or(args.context.clone()),
+            prompts: Prompts::Never,
+            ..args.clone()
+        };
         Ok(Self {
-            client: connection.client,
+            client: RefCell::new(connection.client),
+            reconnect: Some(Box::new(reconnect)),
+            token_expiry: Cell::new(connection.token_expiry),
+            errors: retry::RecentErrors::default(),
             server: connection.server,
             context: connection.context,
             namespace: connection.namespace,
@@ -103,7 +117,10 @@ impl Cluster {
     /// Wraps a given client, for tests.
     pub fn from_client(client: Client, namespace: &str, timeout: Duration) -> Self {
         Self {
-            client,
+            client: RefCell::new(client),
+            reconnect: None,
+            token_expiry: Cell::default(),
+            errors: retry::RecentErrors::default(),
             server: "test".to_owned(),
             context: None,
             namespace: namespace.to_owned(),
@@ -112,6 +129,15 @@ impl Cluster {
             pending: pending::PendingRequests::default(),
             idle_shells: exec::IdleShells::default(),
         }
+    }
+
+    fn client(&self) -> Client {
+        self.client.borrow().clone()
+    }
+
+    /// When the token expires, if nothing renews it and it has that information.
+    pub fn token_expiry(&self) -> Option<jiff::Timestamp> {
+        self.token_expiry.get()
     }
 
     /// The namespace of the kubeconfig context.
@@ -181,7 +207,7 @@ impl Cluster {
         );
         let exchange = async {
             let response = self
-                .client
+                .client()
                 .send(request)
                 .await
                 .map_err(|error| ClusterError::from_client(&error, &self.server))?;
@@ -197,21 +223,20 @@ impl Cluster {
         let response = self.with_timeout(exchange).await;
         let status = response.as_ref().map_or("none", |(code, _)| code.as_str());
         tracing::debug!(%status, ms = started.elapsed().as_millis(), "{method} {path}");
-        let (code, body) = response?;
+        let (code, body) = response.inspect_err(|error| self.errors.note(Some(error)))?;
         let before = self.traffic.get();
         self.traffic.set(Traffic {
             requests: before.requests + 1,
             bytes: before.bytes + body.len() as u64,
         });
         if code.is_success() {
+            self.errors.note(None);
             return Ok(body);
         }
-        Err(ClusterError::from_response(
-            code,
-            wire::read_status(&body),
-            action,
-            &self.server,
-        ))
+        let error =
+            ClusterError::from_response(code, wire::read_status(&body), action, &self.server);
+        self.errors.note(Some(&error));
+        Err(error)
     }
 
     async fn with_timeout<T>(

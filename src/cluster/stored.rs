@@ -92,6 +92,10 @@ impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
         self.metadata().finalizers.as_deref().unwrap_or_default()
     }
 
+    pub(crate) fn has_finalizer(&self, name: &str) -> bool {
+        self.finalizers().iter().any(|finalizer| finalizer == name)
+    }
+
     pub(crate) fn owners(&self) -> &[OwnerReference] {
         self.metadata()
             .owner_references
@@ -159,6 +163,28 @@ impl Stored<Pod> {
     /// Whether it runs and is not terminating.
     pub(crate) fn is_running(&self) -> bool {
         self.phase() == "Running" && !self.is_terminating()
+    }
+
+    /// Whether it is ready and not terminating.
+    pub(crate) fn is_ready(&self) -> bool {
+        let mut conditions = self.conditions().iter();
+        !self.is_terminating()
+            && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    }
+
+    /// Whether it is scheduled, and has not ended.
+    pub(crate) fn may_run(&self) -> bool {
+        self.node().is_some() && !matches!(self.phase(), "Succeeded" | "Failed")
+    }
+
+    pub(crate) fn uses_claim(&self, name: &str) -> bool {
+        let volumes = self
+            .spec
+            .iter()
+            .flat_map(|spec| spec.volumes.iter().flatten());
+        volumes
+            .filter_map(|volume| volume.persistent_volume_claim.as_ref())
+            .any(|source| source.claim_name == name)
     }
 
     /// `None` until it is scheduled.
@@ -248,6 +274,12 @@ impl Pv {
         self.spec.as_ref()?.claim_ref.as_ref()
     }
 
+    pub(crate) fn claim_name(&self) -> &str {
+        self.claim_ref()
+            .and_then(|claim| claim.name.as_deref())
+            .unwrap_or_default()
+    }
+
     pub(crate) fn claim_uid(&self) -> &str {
         self.claim_ref()
             .and_then(|claim| claim.uid.as_deref())
@@ -257,10 +289,6 @@ impl Pv {
     /// Whether it waits for a PVC of a certain name.
     pub(crate) fn is_reserved(&self) -> bool {
         self.claim_ref().is_some() && self.claim_uid().is_empty()
-    }
-
-    pub(crate) fn capacity_bytes(&self) -> Option<u64> {
-        storage_bytes(self.spec.as_ref()?.capacity.as_ref()?)
     }
 }
 

@@ -5,6 +5,7 @@ mod data_loss;
 mod diagnostics;
 mod members;
 mod migration;
+mod permissions;
 mod poolers;
 
 use std::collections::{BTreeSet, HashSet};
@@ -12,13 +13,6 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use serde_json::Value;
-
-pub use data_loss::measure_data_loss;
-pub use diagnostics::{Diagnostics, read_diagnostics};
-pub(crate) use members::members;
-use members::probe_databases;
-pub use members::probe_members;
-use migration::{read_attachments, read_unreachable_nodes};
 
 use crate::analyze::{
     PODS_ONLY_OPERATORS, group_all, group_by_objects, members_on, pods_only_operator_hints,
@@ -29,8 +23,15 @@ use crate::model::{
     WorkloadName,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::RequiredReads;
+use crate::plan::{RequiredReads, WorkloadRef, ask_for_cluster_role};
 use crate::wire::{self, Object};
+pub use data_loss::measure_data_loss;
+pub use diagnostics::{Diagnostics, read_diagnostics};
+pub(crate) use members::members;
+use members::probe_databases;
+pub use members::probe_members;
+use migration::{read_attachments, read_unreachable_nodes};
+pub use permissions::review_volume_access;
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -322,6 +323,28 @@ pub async fn read_statefulsets(cluster: &Cluster, scope: &Scope) -> Result<Snaps
     require_all_sets(&snapshot).map(|()| snapshot)
 }
 
+/// Reads the StatefulSet of this name, whatever its uid; `None` while it is being recreated. It
+/// needs only the permission to list, which every command has.
+pub(crate) async fn find_statefulset(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+) -> Result<Option<Workload>, ClusterError> {
+    let scope = Scope::One(workload.namespace.clone());
+    let named = format!("metadata.name={}", workload.name);
+    let filter = Filter {
+        labels: None,
+        fields: Some(&named),
+    };
+    let mut found = Box::pin(read::<wire::StatefulSet>(
+        cluster,
+        &scope,
+        filter,
+        Keep::Nothing,
+    ))
+    .await?;
+    Ok(found.snapshot.workloads.pop())
+}
+
 /// Refuses an incomplete list of StatefulSets: one that is not in it may exist.
 fn require_all_sets(snapshot: &Snapshot) -> Result<(), ClusterError> {
     let gap = snapshot.gap(Resource::StatefulSets);
@@ -534,9 +557,14 @@ pub fn select_on_node(
         .into_iter()
         .find_map(|kind| snapshot.gap(kind))
     {
-        return Err(ClusterError::Conflict(format!(
-            "the members on {node} are unknown: {gap}"
-        )));
+        let message = format!("the members on {node} are unknown: {gap}");
+        if gap.needs_cluster_role() {
+            return Err(ClusterError::Blocked(text!(
+                "{message}; {}",
+                ask_for_cluster_role()
+            )));
+        }
+        return Err(ClusterError::Conflict(message));
     }
     if snapshot.nodes.iter().all(|one| one.name() != *node) {
         return Err(ClusterError::NotFound(text!(

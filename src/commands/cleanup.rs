@@ -1,8 +1,9 @@
-//! `cleanup`: deletes the old volumes of a StatefulSet, and removes the taints that were added for
-//! its members.
+//! `cleanup`: deletes the old volumes of a StatefulSet, and removes the holds and taints that
+//! runs have left for its members.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use serde_json::json;
 
 use super::Context;
 use super::change::{Change, ChangeArgs, accept, run_id};
@@ -12,14 +13,15 @@ use super::migrate::find_target;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanInput, find_workload};
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::cluster::{Cluster, ClusterError, Scope};
+use crate::cluster::{Cluster, ClusterError, RequestMode, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{
-    FENCE_LABEL, HELPER_LABEL, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
-    RELOCATION_TAINT, RETAINED_LABEL, Rule, WorkloadName, parse_ordinal, relocation_taint_value,
+    FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, KEEPER_LABEL, Namespace,
+    OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule,
+    WorkloadName, kept_claim, parse_ordinal, relocation_taint_value,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::WorkloadRef;
+use crate::plan::{Run, WorkloadRef};
 use crate::planner::{self, Cleanup};
 
 /// Arguments of `cleanup`.
@@ -63,6 +65,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         found => WorkloadRef::of(&found?),
     };
+    if is_terminating(cluster, &workload.namespace).await {
+        let nothing_left = Failure::refused("the namespace is being deleted");
+        return Err(with_leftovers(nothing_left, &name, context, cluster).await?);
+    }
     let probe_timeout = args.engine.probe_timeout();
     let change = Change {
         context,
@@ -71,22 +77,32 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         unverified: false,
         probe_timeout,
         snapshot: false,
+        supersedes: None,
     };
     let input = PlanInput {
         attachments: true,
         ..args.engine.plan_input(&name)
     };
     let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);
-    let request = Cleanup {
-        member,
-        overrides: args.allow.overrides(),
-        is_unattended: args.change.skips_confirmation(),
-    };
 
     let journals = context
         .journals(cluster, workload.clone(), &args.change.journal_args)
         .await;
     change.ensure_no_unfinished_run(&journals, None).await?;
+    let found = journals
+        .runs()
+        .await
+        .map_err(|error| journal_failure(&error))?;
+    let request = Cleanup {
+        member,
+        overrides: args.allow.overrides(),
+        is_unattended: args.change.skips_confirmation(),
+        stopped_primaries: found
+            .readable()
+            .flat_map(Run::abandoned_primaries)
+            .cloned()
+            .collect(),
+    };
     let build_plan = async || {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let now = (context.now)();
@@ -118,11 +134,25 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 
     if Box::pin(build_plan()).await?.phases.is_empty() {
         context.nothing_to_do(&format!(
-            "{word} has no old volume and no taint: nothing to do"
+            "{word} has no old volume, no hold and no taint: nothing to do"
         ));
         return Ok(());
     }
-    Box::pin(change.plan_and_run(workload, build_plan)).await
+    Box::pin(change.plan_and_run(workload, &args.allow.overrides(), build_plan)).await
+}
+
+/// Whether a namespace is being deleted. It keeps its StatefulSets as long as a pod is held. A dry
+/// run needs no permission to read namespaces.
+async fn is_terminating(cluster: &Cluster, namespace: &Namespace) -> bool {
+    let configmaps = cluster
+        .namespaced::<ConfigMap>(namespace)
+        .with_mode(RequestMode::DryRun);
+    let manifest =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubectl-stateful"}});
+    configmaps
+        .create(&manifest)
+        .await
+        .is_err_and(|error| error.is_namespace_terminating())
 }
 
 /// Replaces the failure for a `missing` StatefulSet if its runs have left objects. No plan can
@@ -136,10 +166,11 @@ async fn with_leftovers(
     let Scope::One(namespace) = context.one_namespace(cluster)? else {
         return Ok(missing);
     };
-    let hints = match leftovers(cluster, &namespace, name).await {
-        Err(ClusterError::Forbidden { .. }) => Vec::new(),
-        found => found?,
-    };
+    let mut hints = held_pods(cluster, &namespace, name).await?;
+    match leftovers(cluster, &namespace, name).await {
+        Err(ClusterError::Forbidden { .. }) => {}
+        found => hints.extend(found?),
+    }
     if hints.is_empty() {
         return Ok(missing);
     }
@@ -149,6 +180,37 @@ async fn with_leftovers(
         )),
         Failure::hint,
     ))
+}
+
+/// The commands that release the held pods of a deleted StatefulSet. They keep its namespace from
+/// being deleted.
+async fn held_pods(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    set: &WorkloadName,
+) -> Result<Vec<Text>, ClusterError> {
+    let mut found = Vec::new();
+    for pod in cluster.namespaced::<Pod>(namespace).list().await? {
+        let is_member = pod
+            .name()
+            .rsplit_once('-')
+            .is_some_and(|(stem, _)| stem == set.as_str());
+        for finalizer in [HOLD_FINALIZER, FENCE_FINALIZER] {
+            if is_member && pod.has_finalizer(finalizer) {
+                found.push(release_hint(pod.name(), namespace, finalizer));
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// How to remove one finalizer from a pod whose StatefulSet is deleted.
+pub(super) fn release_hint(pod: &str, namespace: &Namespace, finalizer: &str) -> Text {
+    let patch = kubectl(
+        r#"patch pod {} -n {} -p '{"metadata":{"$deleteFromPrimitiveList/finalizers":["{}"]}}'"#,
+        &[&pod, namespace, &finalizer],
+    );
+    text!("let pod/{pod} disappear: {}", patch)
 }
 
 /// Each leftover of a StatefulSet on nodes and volumes, with the command that removes it.
@@ -167,7 +229,9 @@ async fn leftovers(
     let existing = cluster.namespaced::<StatefulSet>(namespace).list().await?;
     let is_of_member = |name: &str| {
         belongs_to(name, set.as_str())
-            && !existing.iter().any(|other| belongs_to(name, other.name()))
+            && !existing
+                .iter()
+                .any(|other| other.name() != set.as_str() && belongs_to(name, other.name()))
     };
 
     let mut found = Vec::new();
@@ -216,15 +280,24 @@ async fn leftovers(
             && let Some(claim) = reference.name.as_deref()
             && is_of_member(claim)
             && is_kept
-            && volume.phase() == "Released"
+            && (volume.phase() == "Released" || volume.is_reserved() || kept_claim(claim).is_some())
         {
-            let patch = kubectl(
+            // A provisioner erases a PV that refers to no existing PVC.
+            let mut patch = kubectl(
                 concat!(
                     "patch pv {} --type merge -p ",
-                    r#"'{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}'"#
+                    r#"'{"spec":{"claimRef":{"uid":"released"},"#,
+                    r#""persistentVolumeReclaimPolicy":"Delete"}}'"#
                 ),
                 &[&volume.name()],
             );
+            if claims
+                .iter()
+                .any(|keeper| keeper.label(KEEPER_LABEL) == Some(volume.uid()))
+            {
+                patch = kubectl("delete pvc {} -n {}", &[&claim, namespace]).and(patch);
+            }
+            let claim = kept_claim(claim).unwrap_or(claim);
             found.push(text!(
                 "if you no longer need this data of pvc/{claim}, erase it: {}",
                 patch

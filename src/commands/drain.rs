@@ -16,6 +16,7 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::execute::Interrupt;
+use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals, list_runs};
 use crate::model::{Objection, Overrides, Resource, Rule, Snapshot, Workload, WorkloadName};
@@ -109,10 +110,7 @@ pub(super) async fn drain(
     };
     let place = format!("in {}", change.cluster.display());
     let draw = |detail, screen: &_| view::outline(&outline, detail, screen);
-    let Some(consent) = change
-        .confirm_runs(&outline, &plans, draw, &question, &place)
-        .await?
-    else {
+    let Some(consent) = change.confirm_runs(&outline, &plans, draw, &question, &place)? else {
         return require_none(&blocked, settings);
     };
 
@@ -217,15 +215,23 @@ impl DrainCommand<'_> {
             node: on_node.then(|| node.clone()),
             ..ReadRequest::objects_of(self.scope.clone())
         };
-        let snapshot = read_cluster(
+        let collected = read_cluster(
             change.cluster,
             &request,
             Keep::Nothing,
             (change.context.now)(),
             &|_| (),
         )
-        .await?
-        .snapshot;
+        .await;
+        let snapshot = match collected {
+            Err(error @ ClusterError::Forbidden { .. }) => {
+                return Err(Failure::from(error).hint(text!(
+                    "pass -n for the members of one namespace; to cordon the node, {}",
+                    plan::ask_for_cluster_role()
+                )));
+            }
+            collected => collected?.snapshot,
+        };
         match snapshot.gap(Resource::StatefulSets) {
             Some(gap) => Err(Failure::new(
                 FailureKind::Unreachable,
@@ -343,7 +349,8 @@ impl DrainCommand<'_> {
             let planned = match &unfinished {
                 Some(failure) => Err(failure.clone()),
                 None if departure.objections.is_empty() => {
-                    Box::pin(self.plans(&input, &snapshot, departure, &request)).await
+                    Box::pin(self.checked_plans(&input, &snapshot, departure, &request, &journals))
+                        .await
                 }
                 None => continue,
             };
@@ -359,18 +366,10 @@ impl DrainCommand<'_> {
             }
         }
 
-        if let Some(first) = plans.first() {
-            let cordon = self.plan_cordon(&input, &snapshot)?;
-            let all = plans
-                .iter()
-                .chain(&cordon)
-                .flat_map(|plan| plan.phases.clone());
-            change
-                .check_permissions(&first.clone().with_phases(all), &journals)
-                .await?;
-            if let Some(snapshots) = change.plan_snapshots(first).await? {
-                plans.insert(0, snapshots);
-            }
+        if let Some(first) = plans.first()
+            && let Some(snapshots) = change.plan_snapshots(first).await?
+        {
+            plans.insert(0, snapshots);
         }
         Ok(Database {
             namespace: set.meta.namespace.clone(),
@@ -378,6 +377,33 @@ impl DrainCommand<'_> {
             members,
             plans,
         })
+    }
+
+    /// The plans for a member, if they pass the preflight together with the cordon.
+    async fn checked_plans(
+        &self,
+        input: &PlanInput,
+        snapshot: &Snapshot,
+        departure: &Departure,
+        request: &Drain,
+        journals: &Journals<'_>,
+    ) -> Result<Vec<Plan>, Failure> {
+        let change = &self.migrations.change;
+        let mut plans = Box::pin(self.plans(input, snapshot, departure, request)).await?;
+        let cordon = self.plan_cordon(input, snapshot)?;
+        let runs: Vec<_> = plans.iter().chain(&cordon).map(Remaining::all).collect();
+        let clearance = Box::pin(change.preflight(&runs, &request.overrides, journals)).await?;
+
+        for note in &clearance.notes {
+            change
+                .context
+                .ui
+                .status(&text!("{}: {}", departure.member, note));
+        }
+        for plan in &mut plans {
+            plan.accepted.extend_from_slice(&clearance.accepted);
+        }
+        Ok(plans)
     }
 
     fn input(&self, set: &Workload) -> PlanInput {
@@ -461,7 +487,7 @@ impl DrainCommand<'_> {
     async fn run_stages(&self, databases: &mut Vec<Confirmed<'_>>) -> Result<(), Failure> {
         let change = &self.migrations.change;
         let mut failures = Vec::new();
-        // A migration taints nodes, which would keep the members of other databases from starting.
+        // A migration taints its target, where members of other databases then could not start.
         let evictions = if self.settings.for_good {
             1
         } else {
@@ -494,12 +520,16 @@ impl DrainCommand<'_> {
         failures.dedup();
         let last = failures.pop();
         for Failure {
+            outage,
             message,
             details,
             hints,
             ..
         } in failures
         {
+            if let Some(outage) = &outage {
+                change.context.ui.error(outage);
+            }
             change.context.ui.error(&message);
             change.context.ui.print_stderr(&details);
             for hint in &hints {
@@ -553,8 +583,8 @@ fn objections_of(failure: Failure, flags: &Flags) -> Vec<Objection> {
     if !failure.objections.is_empty() {
         return failure.objections;
     }
-    let objection =
-        Rule::Condition.permanent(failure.cause.unwrap_or(failure.message).render(flags));
+    let summary = failure.summary();
+    let objection = Rule::Condition.permanent(failure.cause.unwrap_or(summary).render(flags));
     let objection = objection.requirement("each run of a drain must be able to start");
     match failure.hints.into_iter().next() {
         Some(hint) => vec![objection.fix(hint)],
@@ -696,7 +726,7 @@ impl Runs for Confirmed<'_> {
         } else {
             unless_interrupted(interrupt, self.plan()).await
         };
-        let plan = match planned {
+        let mut plan = match planned {
             Ok(Some(plan)) => plan,
             Ok(None) => return Ok(Next::Done),
             // An old primary is ready only a moment after its switchover.
@@ -721,7 +751,11 @@ impl Runs for Confirmed<'_> {
                 );
                 return Err(Failure::refused(why));
             };
-            self.shown.remove(position);
+
+            // The executor repeats the preflight, whose overrides only the shown plan has.
+            let mut accepted = self.shown.remove(position).accepted;
+            accepted.retain(|shown| matches!(shown.rule, Rule::NextPod | Rule::Room));
+            plan.accepted.extend(accepted);
         }
 
         let part_of = Some(Sequence::Drain(self.command.settings.clone()));

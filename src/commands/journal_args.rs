@@ -4,8 +4,10 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
+use crate::model::labels_hint;
 use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::{JournalEvent, Run, WorkloadRef};
+use crate::planner;
 use crate::ui::Ui;
 
 /// The hint for users without permission to keep a journal in the cluster.
@@ -121,6 +123,12 @@ pub(super) fn with_recovery_hints(
     if run.is_some_and(Run::is_expired) {
         return failure.hint(undo_hint(workload, location));
     }
+    if let Some(run) = run
+        && run.is_half_exchanged()
+    {
+        let failure = failure.hint(resume_hint(workload, location));
+        return with_last_resort(failure, run, workload, location);
+    }
     // Neither an undo nor a run past its point of no return can be undone.
     let can_be_undone =
         run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
@@ -156,6 +164,28 @@ pub(super) fn with_recovery_hints(
     }
 }
 
+/// Adds the hint for a run that can be neither resumed nor simply undone.
+pub(super) fn with_last_resort(
+    failure: Failure,
+    run: &Run,
+    workload: &WorkloadRef,
+    location: JournalLocation,
+) -> Failure {
+    if !run.is_half_exchanged() {
+        return failure.hint(abandon_hint(workload, location));
+    }
+    let plan = &run.plan;
+    if let Some(primary) = plan.goal.new_primary()
+        && planner::way_back(run, plan.id.clone(), plan.made_at).is_some()
+    {
+        return failure.hint(text!(
+            "if the run cannot continue, start {primary} with its old volumes: {}",
+            command("undo --volume old", workload, location)
+        ));
+    }
+    failure
+}
+
 /// The hint for continuing a run.
 pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
     text!("continue with {}", command("resume", workload, location))
@@ -167,7 +197,7 @@ pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> Te
 }
 
 /// The hint for closing a run that can be neither continued nor undone.
-pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
+fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
     text!(
         "or abandon its remaining steps with {}",
         command("undo --abandon", workload, location)
@@ -197,6 +227,26 @@ pub(super) fn journal_failure(error: &JournalError) -> Failure {
             Failure::from(error.clone()).hint(LOCAL_HINT)
         }
         JournalError::Cluster(error) => Failure::from(error.clone()),
+        JournalError::Denied { workload, why } if why.is_namespace_terminating() => {
+            let cleanup = kubectl(
+                "stateful cleanup {} -n {}",
+                &[&workload.name, &workload.namespace],
+            );
+            Failure::refused("the namespace is being deleted, so no run can continue").hint(text!(
+                "{} shows what is left, and how to remove it",
+                cleanup
+            ))
+        }
+        JournalError::Denied { workload, why } => {
+            let fix = if why.is_quota_exceeded() {
+                text!("raise the quota")
+            } else {
+                labels_hint(&workload.namespace, &workload.name)
+            };
+            Failure::new(FailureKind::Refused, error.to_string())
+                .hint(fix)
+                .hint(LOCAL_HINT)
+        }
         JournalError::Suspended => Failure::new(FailureKind::Refused, error.to_string()),
         JournalError::TooLarge(_) => Failure::new(FailureKind::Refused, error.to_string())
             .hint("keep the journal only on this machine: --journal local"),

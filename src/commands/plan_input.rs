@@ -51,6 +51,7 @@ impl PlanArgs {
             unverified,
             probe_timeout,
             snapshot: self.snapshot,
+            supersedes: None,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
+use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{NodeName, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
@@ -112,7 +113,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 
     let max_lag = args.max_lag.unwrap_or(Size(DEFAULT_MAX_LAG_BYTES));
     let criteria = args.plan.engine.criteria(max_lag.0);
-    let snapshot = input.read(context, &cluster, &criteria).await?;
+    let mut snapshot = input.read(context, &cluster, &criteria).await?;
+    collect::review_volume_access(&cluster, &mut snapshot).await;
+    if args.failover {
+        snapshot.fence_denial = Box::pin(preflight::fence_denial(&cluster, &snapshot)).await;
+    }
     let sets = &snapshot.workloads;
     let workload = WorkloadRef::of(input.situation(&snapshot, &criteria)?.set_of(name.as_str()));
     let requested = requested_member(sets, &named_members)?;
@@ -123,12 +128,15 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         .journals(&cluster, workload.clone(), &args.plan.change.journal_args)
         .await;
     journals.include(sets.iter().map(WorkloadRef::of));
-    change.ensure_no_unfinished_run(&journals, None).await?;
-
     let runs = journals
         .runs()
         .await
         .map_err(|error| journal_failure(&error))?;
+    if args.failover {
+        Box::pin(change.supersede(&runs, &journals)).await?;
+    }
+    change.ensure_no_unfinished_run(&journals, None).await?;
+
     let request = Promote {
         expected: args
             .expected_primary
@@ -158,14 +166,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Choice::DependsOnCandidate => {
             let to = command.choose_candidate(&situation, requested)?;
             let build_plan = async || command.plan_for_candidate(command.read().await?, &to).await;
-            change.plan_and_run(workload, build_plan).await
+            change
+                .plan_and_run(workload, &request.overrides, build_plan)
+                .await
         }
         Choice::Method(recovery @ Method::Recovery { .. }) => {
             command.recover(workload, &recovery).await
         }
         Choice::Method(method) => {
             let build_plan = async || command.plan_again(&method, requested, &journals).await;
-            change.plan_and_run(workload, build_plan).await
+            change
+                .plan_and_run(workload, &request.overrides, build_plan)
+                .await
         }
     }
 }
@@ -335,9 +347,16 @@ struct PromoteCommand<'a> {
 
 impl PromoteCommand<'_> {
     async fn read(&self) -> Result<Snapshot, Failure> {
-        self.input
-            .read(self.change.context, self.change.cluster, self.criteria)
-            .await
+        let cluster = self.change.cluster;
+        let mut snapshot = self
+            .input
+            .read(self.change.context, cluster, self.criteria)
+            .await?;
+        collect::review_volume_access(cluster, &mut snapshot).await;
+        if self.request.failover.is_some() {
+            snapshot.fence_denial = Box::pin(preflight::fence_denial(cluster, &snapshot)).await;
+        }
+        Ok(snapshot)
     }
 
     /// Analyses the database from the StatefulSet that the promotion changes, whichever the user
@@ -386,7 +405,9 @@ impl PromoteCommand<'_> {
             plan.map_err(|refusal| change.refusal_failure(&refusal))
         };
 
-        change.plan_and_run(workload.clone(), &build_plan).await?;
+        change
+            .plan_and_run(workload.clone(), &self.request.overrides, &build_plan)
+            .await?;
         if !change.applies_changes() || goal.take() != Some(Goal::ReadPositions) {
             return Ok(());
         }
@@ -407,7 +428,7 @@ impl PromoteCommand<'_> {
             }
         };
         change
-            .plan_and_run(workload, &build_plan)
+            .plan_and_run(workload, &self.request.overrides, &build_plan)
             .await
             .map_err(still_fenced)
     }
@@ -528,6 +549,8 @@ impl PromoteCommand<'_> {
         let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let note = self.blocked_helper_pod(&plan, &snapshot).await;
         plan.interim_notes.extend(note.map(Text::from));
+        let unmeasured = self.change.free_space_notes(&plan, &snapshot);
+        plan.interim_notes.extend(unmeasured);
         Ok(plan)
     }
 
@@ -550,10 +573,9 @@ impl PromoteCommand<'_> {
             .find(|pod| pod.meta.uid == to.uid)?
             .meta
             .labels;
-        let namespace = &plan.workload.namespace;
         match network_policies::blocking_helper_pod(
             self.change.cluster,
-            namespace,
+            &plan.workload,
             &plan.id,
             labels,
             port,

@@ -131,7 +131,7 @@ fn failed(so_far: Summary, failure: &Failure, flags: &Flags) -> Summary {
             | FailureKind::Findings => Outcome::Error,
         },
         exit_code: failure.kind.exit_code(),
-        text: failure.message.render(flags),
+        text: failure.summary().render(flags),
         reasons: failure.objections.iter().map(reason).collect(),
         next: failure
             .hints

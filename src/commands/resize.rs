@@ -209,15 +209,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             overrides: args.allow.overrides(),
             step_timeout: step_timeout.map(to_timeout),
         };
-        let plan = resize_containers(&situation, &request, &sizes, run_id(now), now)
-            .map_err(|refusal| change.refusal_failure(&refusal))?;
-        let hint = "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; \
-                    `rollout` applies any template";
-        change
-            .validate_on_server(&plan)
-            .await
-            .map_err(|failure| failure.hint(hint))?;
-        Ok(plan)
+        resize_containers(&situation, &request, &sizes, run_id(now), now)
+            .map_err(|refusal| change.refusal_failure(&refusal))
     };
-    change.plan_and_run(set.clone(), build_plan).await
+    change
+        .plan_and_run(set.clone(), &args.allow.overrides(), build_plan)
+        .await
 }

@@ -126,10 +126,21 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         unverified: false,
         probe_timeout: None,
         snapshot: false,
+        supersedes: None,
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+    let result = Box::pin(resume_selected(&change, &args, &allow, &mut journals)).await;
+    change.refusal_with_outage(result, &journals).await
+}
 
+/// Continues the run that the arguments select, and then its sequence.
+async fn resume_selected(
+    change: &Change<'_>,
+    args: &Args,
+    allow: &super::AllowArgs,
+    journals: &mut Journals<'_>,
+) -> Result<(), Failure> {
     // A sequence can also stop between two of its runs.
     let found = journals
         .runs()
@@ -138,14 +149,14 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let paused = paused_sequence(&found);
     let can_continue = |run: &Run| run.is_unfinished() || Some(run) == paused;
     let mut run = select_run(
-        &context.ui,
-        &mut journals,
+        &change.context.ui,
+        journals,
         args.run.as_deref(),
         "continued",
         can_continue,
     )
     .await?;
-    change.require_named(&run, args.run.is_some(), &journals)?;
+    change.require_named(&run, args.run.is_some(), journals)?;
 
     // A migrated member may have started on its new volumes since the undo was interrupted: then
     // the migration itself continues.
@@ -155,23 +166,22 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         && args.volume.is_none()
         && args.run.is_none()
     {
-        Box::pin(change.close_if_too_late(&run.plan, &journals)).await;
+        Box::pin(change.close_if_too_late(&run.plan, journals)).await;
         run = select_run(
-            &context.ui,
-            &mut journals,
+            &change.context.ui,
+            journals,
             None,
             "continued",
             Run::is_unfinished,
         )
         .await?;
-        change.require_named(&run, false, &journals)?;
+        change.require_named(&run, false, journals)?;
     }
 
     let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
-        Box::pin(change.resume(&run, &allow.overrides(), args.volume, &journals, interrupt))
-            .await?;
+        Box::pin(change.resume(&run, &allow.overrides(), args.volume, journals, interrupt)).await?;
     }
 
     let Some(sequence) = &run.plan.part_of else {
@@ -204,12 +214,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         resume
     );
     let result = Box::pin(continue_sequence(
-        &change,
-        &run.plan,
-        sequence,
-        &allow,
-        &mut journals,
-        interrupt,
+        change, &run.plan, sequence, allow, journals, interrupt,
     ))
     .await;
     // A refusal with objections gets no hint, because each objection has its own fix.
@@ -298,6 +303,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         unverified: false,
         probe_timeout: None,
         snapshot: false,
+        supersedes: None,
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
@@ -312,7 +318,8 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             Run::is_unfinished,
         )
         .await?;
-        return change.abandon(&run, &journals).await;
+        let result = Box::pin(change.abandon(&run, &journals)).await;
+        return change.refusal_with_outage(result, &journals).await;
     }
 
     // An abandoned run is selected and refused: its changes stay, so the run before it is not the
@@ -352,8 +359,11 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         ));
     }
 
-    change.require_named(&run, args.run.is_some(), &journals)?;
-    Box::pin(change.undo(&run, &allow.overrides(), args.volume, &journals)).await
+    let mut result = change.require_named(&run, args.run.is_some(), &journals);
+    if result.is_ok() {
+        result = Box::pin(change.undo(&run, &allow.overrides(), args.volume, &journals)).await;
+    }
+    change.refusal_with_outage(result, &journals).await
 }
 
 /// Lists runs, or shows one.

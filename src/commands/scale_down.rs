@@ -117,7 +117,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         )
     };
     change
-        .plan_and_run(WorkloadRef::of(&workload), build_plan)
+        .plan_and_run(
+            WorkloadRef::of(&workload),
+            &args.allow.overrides(),
+            build_plan,
+        )
         .await
 }
 

@@ -155,5 +155,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             change.refusal_failure(&refusal)
         })
     };
-    change.plan_and_run(workload_ref.clone(), build_plan).await
+    change
+        .plan_and_run(workload_ref.clone(), &args.allow.overrides(), build_plan)
+        .await
 }

@@ -1,4 +1,4 @@
-//! Interrupts: the first signal stops the run gracefully, the second one immediately.
+//! Interrupts: the first signal stops the run gracefully, a Ctrl-C after it immediately.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -37,17 +37,21 @@ impl Interrupt {
         }
     }
 
-    /// Handles signals (Ctrl-C, on Unix also SIGTERM and SIGHUP), and returns at the second one.
+    /// Handles signals (Ctrl-C, on Unix also SIGTERM and SIGHUP), and returns at a Ctrl-C after the
+    /// first one. Other signals may come twice: a hangup comes from the terminal and from the
+    /// shell.
     ///
     /// # Errors
     /// If signals cannot be handled. The run must not start then, because it could not be
     /// interrupted.
     pub async fn listen(&self, on_first_signal: impl Fn()) -> std::io::Result<()> {
         let mut signals = Signals::new()?;
-        signals.next().await;
-        on_first_signal();
-        self.request();
-        signals.next().await;
+        if !self.is_requested() {
+            signals.next().await;
+            on_first_signal();
+            self.request();
+        }
+        signals.ctrl_c().await;
         Ok(())
     }
 }
@@ -74,6 +78,11 @@ impl Signals {
             _ = hangup.recv() => {}
         }
     }
+
+    async fn ctrl_c(&mut self) {
+        let [interrupt, ..] = &mut self.0;
+        interrupt.recv().await;
+    }
 }
 
 #[cfg(not(unix))]
@@ -86,6 +95,10 @@ impl Signals {
     }
 
     async fn next(&mut self) {
+        self.ctrl_c().await;
+    }
+
+    async fn ctrl_c(&mut self) {
         // Without a handler, Ctrl-C ends the process immediately, which is safe as well.
         let _ = tokio::signal::ctrl_c().await;
     }

@@ -1,6 +1,6 @@
 //! Executes a plan on a cluster.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -9,24 +9,27 @@ use kubectl_stateful_mover::program::find_mover;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::effects::fence::Fence;
+use super::effects::binding::Bindings;
+use super::effects::fence::{self, Fence};
 use super::effects::helper::{self, HelperState};
+use super::effects::hold::Hold;
 use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
 use super::effects::{
-    StageProgress, nodes, resize, rollout, routing, statefulset, volume_snapshots,
+    StageProgress, nodes, replacement, resize, rollout, routing, statefulset, volume_snapshots,
 };
 use super::evictions::Eviction;
+use super::preflight::{Preflight, Remaining};
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{
-    AddressList, ContainerName, Known, Measure, Outcome, Pod, PodName, Probe, Script, Snapshot,
-    UNREADABLE,
+    AddressList, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe, Script,
+    Snapshot, UNREADABLE,
 };
-use crate::phrase::text;
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan,
-    Process, Relocation, RequiredReads, Stage, Timeout,
+    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation,
+    Phase, Plan, Process, Relocation, RequiredReads, Stage, Timeout,
 };
 use crate::{engines, planner};
 
@@ -38,6 +41,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A released member usually has a pod on a node within this time.
+const USUAL_START: Duration = Duration::from_secs(5);
 
 /// Writes a line from its standard input to the file $1, readable only by its owner.
 const SAVE_LINE: &str = r#"umask 077
@@ -55,6 +61,8 @@ pub struct LiveCluster<'a> {
     evictions: RefCell<Vec<Eviction>>,
     /// The results of helper pods.
     reports: RefCell<Vec<String>>,
+    /// When a released member that has not started was last checked for obstacles.
+    start_checked: Cell<Option<Instant>>,
 }
 
 impl<'a> LiveCluster<'a> {
@@ -68,6 +76,7 @@ impl<'a> LiveCluster<'a> {
             final_copy: RefCell::default(),
             evictions: RefCell::default(),
             reports: RefCell::default(),
+            start_checked: Cell::default(),
         }
     }
 
@@ -129,32 +138,18 @@ impl<'a> LiveCluster<'a> {
         Ok(collected.snapshot)
     }
 
-    /// Sends an effect, or has the server validate it (dry run).
-    ///
-    /// # Errors
-    /// If it was refused, or if it is unknown whether it was applied.
-    pub async fn send_with_mode(
-        &self,
-        effect: &Effect,
-        mode: RequestMode,
-    ) -> Result<(), SendError> {
+    async fn apply(&self, effect: &Effect) -> Result<(), SendError> {
+        let mode = RequestMode::Apply;
         let cluster = self.cluster;
         let workload = &self.plan.workload;
         let namespace = &self.plan.workload.namespace;
-        let fence = |volumes| Fence {
-            cluster,
-            namespace,
-            volumes,
-        };
 
         match effect {
             Effect::SetReplicas { from, to } => {
                 Ok(statefulset::scale(cluster, workload, *from, *to, mode).await?)
             }
             Effect::DeleteClaim { claim } => {
-                let claims = cluster
-                    .namespaced::<core::PersistentVolumeClaim>(namespace)
-                    .with_mode(mode);
+                let claims = cluster.namespaced::<core::PersistentVolumeClaim>(namespace);
                 Ok(claims.delete(&claim.name, claim.uid.as_str()).await?)
             }
             Effect::SetServiceSelector {
@@ -164,11 +159,10 @@ impl<'a> LiveCluster<'a> {
                 to,
             } => Ok(routing::set_selector(cluster, namespace, service, key, from, to, mode).await?),
             Effect::ReplaceEndpoint { list, from, to, .. } => {
-                self.replace_endpoint(list, from, to, mode).await
+                self.replace_endpoint(list, from, to).await
             }
             Effect::Label { pod, key, from, to } => {
-                self.label(pod, key, from.as_deref(), to.as_deref(), mode)
-                    .await
+                self.label(pod, key, from.as_deref(), to.as_deref()).await
             }
             Effect::Annotate { key, value } => {
                 Ok(statefulset::annotate(cluster, workload, key, value, mode).await?)
@@ -182,11 +176,16 @@ impl<'a> LiveCluster<'a> {
             Effect::Cordon { node, cordoned } => {
                 Ok(nodes::cordon(cluster, node, *cordoned, mode).await?)
             }
+            Effect::Hold { member } => require_done(self.hold(member).begin().await?),
+            Effect::Release {
+                member,
+                awaits_node,
+            } => Box::pin(self.release(member, *awaits_node)).await,
             Effect::Fence {
+                member,
                 volumes,
-                fenced: true,
-                ..
-            } => require_done(fence(volumes).raise(mode).await?),
+                fenced,
+            } => Box::pin(self.set_fence(member, volumes, *fenced)).await,
             Effect::OutOfService {
                 node,
                 tainted,
@@ -194,52 +193,29 @@ impl<'a> LiveCluster<'a> {
             } => Ok(
                 nodes::set_out_of_service(cluster, node, *tainted, namespace, member, mode).await?,
             ),
-            Effect::DeletePod { pod, grace_seconds } => {
-                self.delete_pod(pod, *grace_seconds, mode).await
-            }
-            Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
+            Effect::DeletePod { pod, grace_seconds } => self.delete_pod(pod, *grace_seconds).await,
             Effect::DeleteVolume { volume, orphaned } => {
-                Ok(migrate::delete_volume(cluster, volume, *orphaned).await?)
+                Ok(migrate::delete_volume(self.bindings(), volume, *orphaned).await?)
             }
-            Effect::Evict { pod } => self.evict(pod, mode).await,
+            Effect::Evict { pod } => self.evict(pod).await,
             Effect::Resize(effect) => {
                 require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?)
             }
-            // The server cannot validate commands without running them, nor helper pods before
-            // their member is down.
-            Effect::Command { .. }
-            | Effect::Poll { .. }
-            | Effect::Pipe { .. }
-            | Effect::PipeToNewPod { .. }
-            | Effect::Coordinate { .. }
-            | Effect::Poolers { .. }
-            | Effect::RunHelperPod(_)
-            | Effect::DeleteHelperPod { .. }
-            | Effect::SnapshotClaims { .. }
-            | Effect::Fence { .. }
-            | Effect::Rebind(_)
-            | Effect::Relocate { .. }
-                if mode == RequestMode::DryRun =>
-            {
-                Ok(())
-            }
             Effect::Wait { .. } => Ok(()),
             Effect::SnapshotClaims { claims } => require_done(
-                volume_snapshots::create(cluster, namespace, &self.plan.id, claims).await?,
+                volume_snapshots::create(cluster, workload, &self.plan.id, claims).await?,
             ),
             Effect::Relocate { stage, relocation } => {
                 Box::pin(self.run_relocation_stage(*stage, relocation)).await
             }
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
-            Effect::DeleteHelperPod {
-                helper,
-                member,
-                fenced,
-            } => self.delete_helper_pod(helper, member, fenced).await,
-            Effect::Fence { volumes, .. } => require_done(fence(volumes).lift().await?),
-            Effect::Rebind(rebinding) => {
-                require_done(Box::pin(fence(&[]).rebind(rebinding)).await?)
+            Effect::DeleteHelperPod { helper, member } => {
+                self.delete_helper_pod(helper, member).await
             }
+
+            Effect::Rebind(rebinding) => require_done(
+                Box::pin(replacement::rebind(self.hold(&rebinding.member), rebinding)).await?,
+            ),
             Effect::Pipe {
                 from,
                 into,
@@ -258,7 +234,7 @@ impl<'a> LiveCluster<'a> {
                 description: _,
                 operation,
             } => {
-                statefulset::member_uid(cluster, self.plan, member.as_str()).await?;
+                statefulset::member_pod(cluster, self.plan, member.as_str()).await?;
                 let reader = self.command(member.as_str(), container, operation).await?;
                 self.pipe(from, &reader).await
             }
@@ -288,20 +264,163 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
+    fn hold<'h>(&'h self, member: &'h PodName) -> Hold<'h> {
+        Hold {
+            cluster: self.cluster,
+            plan: self.plan,
+            member,
+        }
+    }
+
+    fn bindings(&self) -> Bindings<'_> {
+        Bindings {
+            cluster: self.cluster,
+            workload: &self.plan.workload,
+        }
+    }
+
+    async fn set_fence(
+        &self,
+        member: &PodName,
+        volumes: &[BoundVolume],
+        fenced: bool,
+    ) -> Result<(), SendError> {
+        let fence = Fence {
+            bindings: self.bindings(),
+            volumes,
+        };
+        if !fenced {
+            require_done(fence.lift().await?)?;
+            self.hold(member).release().await?;
+            return Ok(());
+        }
+        if volumes.is_empty() {
+            return require_done(fence::raise_on_pod(self.hold(member), (self.now)()).await?);
+        }
+        require_done(fence.raise().await?)
+    }
+
+    async fn release(&self, member: &PodName, awaits_node: bool) -> Result<(), SendError> {
+        self.hold(member).release().await?;
+        if !awaits_node {
+            return Ok(());
+        }
+
+        let found = statefulset::member_pod(self.cluster, self.plan, member.as_str()).await?;
+        let Some(pod) = found.filter(|pod| !pod.is_terminating()) else {
+            return Err(self
+                .not_created(member, text!("{member} is not created yet"))
+                .await);
+        };
+        let Some(node) = pod.node() else {
+            let why = pod
+                .scheduling_failure()
+                .map(|why| format!(" ({why})"))
+                .unwrap_or_default();
+            return Err(self
+                .not_scheduled(member, text!("{member} is not scheduled yet{why}"))
+                .await);
+        };
+        if pod.is_ready() {
+            return Ok(());
+        }
+
+        let snapshot = self.read_placement().await?;
+        let Some(why) = planner::why_pod_must_be_replaced(&snapshot, member, node) else {
+            return Ok(());
+        };
+        let pods = self
+            .cluster
+            .namespaced::<core::Pod>(&self.plan.workload.namespace);
+        pods.delete(pod.name(), pod.uid()).await?;
+        Err(SendError::RetryLater(text!(
+            "{member} gets another pod: {why}"
+        )))
+    }
+
+    async fn read_placement(&self) -> Result<Snapshot, ClusterError> {
+        let reads = RequiredReads {
+            pods: true,
+            claims: true,
+            volumes: true,
+            every_node: true,
+            ..RequiredReads::default()
+        };
+        Box::pin(self.observe(reads)).await
+    }
+
+    /// True once in each [`USUAL_START`] of a wait.
+    fn is_start_overdue(&self) -> bool {
+        let since = self.start_checked.get().unwrap_or_else(Instant::now);
+        let is_overdue = since.elapsed() >= USUAL_START;
+        self.start_checked
+            .set(if is_overdue { None } else { Some(since) });
+        is_overdue
+    }
+
+    /// Ends the wait for a released member if the only node of its volumes was cordoned meanwhile.
+    async fn not_scheduled(&self, member: &PodName, why: Text) -> SendError {
+        if !self.is_start_overdue() {
+            return SendError::RetryLater(why);
+        }
+        let snapshot = match self.read_placement().await {
+            Ok(snapshot) => snapshot,
+            Err(error) => return error.into(),
+        };
+        let mut nodes = snapshot.nodes.iter().filter(|node| {
+            snapshot
+                .volume_out_of_reach(member, &node.meta.name)
+                .is_none()
+        });
+        if let Some(only) = nodes.next()
+            && only.unschedulable
+            && nodes.next().is_none()
+        {
+            let node = &only.meta.name;
+            return SendError::Refused(text!(
+                "{member} cannot start: only node/{node} can mount its volumes, and is cordoned; \
+                 run {}",
+                kubectl("uncordon {}", &[node])
+            ));
+        }
+        SendError::RetryLater(why)
+    }
+
+    /// Ends the wait for a released member if a policy or a quota has appeared since the preflight.
+    async fn not_created(&self, member: &PodName, why: Text) -> SendError {
+        if !self.is_start_overdue() {
+            return SendError::RetryLater(why);
+        }
+
+        let release = Effect::Release {
+            member: member.clone(),
+            awaits_node: true,
+        };
+        let steps = self
+            .plan
+            .steps()
+            .filter(|step| step.effect == release)
+            .cloned();
+        let start = self.plan.clone().with_phases([Phase::of(steps)]);
+        let target = LiveCluster::new(self.cluster, &start, self.now);
+        let obstacles = match Box::pin(target.preflight(0)).await {
+            Ok(found) => self.plan.overrides().remaining(found),
+            Err(error) => return SendError::RetryLater(text!("{}; {}", why, error.message())),
+        };
+        match obstacles.iter().find(|obstacle| !obstacle.is_unknown()) {
+            Some(obstacle) => SendError::Refused(text!("{}: {}", why, obstacle.full_reason())),
+            None => SendError::RetryLater(why),
+        }
+    }
+
     /// Deletes the pod of a member. A forced deletion does not wait until the containers have
     /// stopped, so it is used only while the kubelet cannot confirm their end.
     /// <https://kubernetes.io/docs/tasks/run-application/force-delete-stateful-set-pod/>
-    async fn delete_pod(
-        &self,
-        pod: &ObjectRef,
-        mut grace_seconds: u32,
-        mode: RequestMode,
-    ) -> Result<(), SendError> {
-        statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
+    async fn delete_pod(&self, pod: &ObjectRef, mut grace_seconds: u32) -> Result<(), SendError> {
+        statefulset::member_pod(self.cluster, self.plan, &pod.name).await?;
         let pods = self
             .cluster
-            .namespaced::<core::Pod>(&self.plan.workload.namespace)
-            .with_mode(mode);
+            .namespaced::<core::Pod>(&self.plan.workload.namespace);
 
         if grace_seconds == 0 {
             // The out-of-service taint may have removed the pod.
@@ -314,6 +433,9 @@ impl<'a> LiveCluster<'a> {
                 && node.is_ready()
             {
                 grace_seconds = 1;
+            } else {
+                // A finalizer of an earlier run would keep the pod. The volumes are fenced instead.
+                self.hold(&pod.name.as_str().into()).release().await?;
             }
         }
 
@@ -324,8 +446,7 @@ impl<'a> LiveCluster<'a> {
         )
         .await?;
 
-        if mode == RequestMode::Apply && self.plan.goal.new_primary().is_some() && grace_seconds > 1
-        {
+        if self.plan.goal.new_primary().is_some() && grace_seconds > 1 {
             self.evictions.borrow_mut().push(Eviction::begin(
                 pod.clone(),
                 Duration::from_secs(grace_seconds.into()),
@@ -340,7 +461,6 @@ impl<'a> LiveCluster<'a> {
         key: &str,
         from: Option<&str>,
         to: Option<&str>,
-        mode: RequestMode,
     ) -> Result<(), SendError> {
         let new = self.recreated_pod(pod).await?;
         // A new pod has only the labels of its template.
@@ -352,9 +472,17 @@ impl<'a> LiveCluster<'a> {
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        routing::set_label(self.cluster, namespace, &pod_ref, key, from, to, mode)
-            .await
-            .map_err(SendError::from)
+        routing::set_label(
+            self.cluster,
+            namespace,
+            &pod_ref,
+            key,
+            from,
+            to,
+            RequestMode::Apply,
+        )
+        .await
+        .map_err(SendError::from)
     }
 
     async fn replace_endpoint(
@@ -362,7 +490,6 @@ impl<'a> LiveCluster<'a> {
         list: &AddressList,
         from: &EndpointTarget,
         to: &EndpointTarget,
-        mode: RequestMode,
     ) -> Result<(), SendError> {
         let current_from = self.current_endpoint(from).await.ok();
         let to = self.current_endpoint(to).await?;
@@ -373,7 +500,7 @@ impl<'a> LiveCluster<'a> {
             list,
             &from,
             &to,
-            mode,
+            RequestMode::Apply,
         )
         .await?)
     }
@@ -390,7 +517,7 @@ impl<'a> LiveCluster<'a> {
             .ok_or_else(|| SendError::RetryLater(text!("{} has no address yet", pod.meta.name)))
     }
 
-    async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
+    async fn evict(&self, pod: &ObjectRef) -> Result<(), SendError> {
         let pod = match self.recreated_pod(pod).await? {
             Some(new) => ObjectRef::of(&new.meta),
             None => pod.clone(),
@@ -408,7 +535,7 @@ impl<'a> LiveCluster<'a> {
         let namespace = &self.plan.workload.namespace;
         let is_evicted = self
             .cluster
-            .evict(namespace, &pod.name, pod.uid.as_str(), mode)
+            .evict(namespace, &pod.name, pod.uid.as_str(), RequestMode::Apply)
             .await?;
         if !is_evicted {
             return Err(SendError::RetryLater(
@@ -416,11 +543,10 @@ impl<'a> LiveCluster<'a> {
             ));
         }
 
-        if mode == RequestMode::Apply
-            && let Some(set) = snapshot
-                .workloads
-                .iter()
-                .find(|set| set.ordinal_of(&pod.name).is_some())
+        if let Some(set) = snapshot
+            .workloads
+            .iter()
+            .find(|set| set.ordinal_of(&pod.name).is_some())
         {
             self.evictions.borrow_mut().push(Eviction::begin(
                 pod,
@@ -643,8 +769,7 @@ impl<'a> LiveCluster<'a> {
 
         if helper.records_position {
             let fence = Fence {
-                cluster,
-                namespace: &workload.namespace,
+                bindings: self.bindings(),
                 volumes: helper.volumes.fenced(),
             };
             let position = result.unwrap_or_else(|why| format!("{UNREADABLE}{why}"));
@@ -654,7 +779,7 @@ impl<'a> LiveCluster<'a> {
 
         if let Err(why) = result {
             // The failed pod is deleted, so that `resume` creates a new one.
-            helper::delete(cluster, workload, &helper.name, &[]).await?;
+            helper::delete(cluster, workload, &helper.name).await?;
             return Err(SendError::Refused(text!(
                 "the helper pod has failed: {why}"
             )));
@@ -662,12 +787,7 @@ impl<'a> LiveCluster<'a> {
         Ok(())
     }
 
-    async fn delete_helper_pod(
-        &self,
-        name: &str,
-        member: &PodName,
-        fenced: &[BoundVolume],
-    ) -> Result<(), SendError> {
+    async fn delete_helper_pod(&self, name: &str, member: &PodName) -> Result<(), SendError> {
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
         // A recovery shows the reported positions in a table instead.
         if let Some(report) = report
@@ -678,7 +798,7 @@ impl<'a> LiveCluster<'a> {
                 .push(format!("measured on the volumes of {member}: {report}"));
         }
 
-        require_done(helper::delete(self.cluster, &self.plan.workload, name, fenced).await?)
+        require_done(helper::delete(self.cluster, &self.plan.workload, name).await?)
     }
 
     /// Runs one stage of a migration.
@@ -793,8 +913,17 @@ impl<'a> LiveCluster<'a> {
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned
     /// one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        let current_uid = statefulset::member_uid(self.cluster, self.plan, &pod.name).await?;
-        if current_uid.as_deref() == Some(pod.uid.as_str()) {
+        let current = statefulset::member_pod(self.cluster, self.plan, &pod.name).await?;
+        if let Some(current) = current
+            && current.uid() == pod.uid.as_str()
+        {
+            // After its release, a pod that has ended may exist for a moment longer.
+            if current.is_terminating() && !current.may_run() && current.finalizers().is_empty() {
+                return Err(SendError::RetryLater(text!(
+                    "pod/{} is not recreated yet",
+                    pod.name
+                )));
+            }
             return Ok(None);
         }
 
@@ -855,9 +984,20 @@ impl ExecutionTarget for LiveCluster<'_> {
         Ok(snapshot)
     }
 
+    async fn preflight(&self, first: usize) -> Result<Vec<Objection>, ClusterError> {
+        let preflight = Preflight {
+            cluster: self.cluster,
+            runs: &[Remaining::starting_at(self.plan, first)],
+            journals: None,
+            now: self.now,
+        };
+        let outcome = Box::pin(preflight.run()).await?;
+        Ok(outcome.into_objections())
+    }
+
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
         let started = Instant::now();
-        let sent = self.send_with_mode(effect, RequestMode::Apply).await;
+        let sent = self.apply(effect).await;
         log(effect, started, sent.as_ref().err());
         sent
     }
@@ -881,7 +1021,25 @@ impl ExecutionTarget for LiveCluster<'_> {
     }
 
     fn unresponsive_server(&self) -> Option<String> {
-        self.cluster.unresponsive_server()
+        match self.cluster.passing_error() {
+            Some(error @ (ClusterError::Unauthorized { .. } | ClusterError::Credentials(_))) => {
+                Some(format!("{error}: log in again in another terminal"))
+            }
+            Some(error) if error.is_transient() => Some(error.to_string()),
+            Some(_) | None => self.cluster.unresponsive_server(),
+        }
+    }
+
+    fn passing_error(&self) -> Option<ClusterError> {
+        self.cluster.passing_error()
+    }
+
+    async fn wait_to_retry(&self, error: &ClusterError, since: Instant) -> bool {
+        self.cluster.wait_to_retry(error, since).await
+    }
+
+    fn time_lost(&self) -> Duration {
+        self.cluster.time_lost()
     }
 }
 

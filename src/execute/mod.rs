@@ -14,16 +14,23 @@
 //! After a resume, a long wait or a suspend, `requires` includes the invariants of the plan. In a
 //! batch, each of these actions is done for all steps before the next action starts.
 //!
+//! The preflight is repeated before the first step that stops a member or pauses writes.
+//!
 //! A wait polls until all checks pass, one fails permanently, the timeout expires, or the user
 //! interrupts. It reports its progress, and which servers do not respond.
+//!
+//! In the pause of a run, errors of the API server that may pass are retried. Where no undo could
+//! end the pause, a request to stop takes effect only after it.
 
 pub(crate) mod effects;
 mod evictions;
 mod interrupt;
 mod live;
 mod polling;
+pub(crate) mod preflight;
 mod target;
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::ops::{Range, RangeInclusive};
 use std::pin::pin;
@@ -35,11 +42,11 @@ use tokio::time::Instant;
 
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
-use crate::model::{Objection, Verdict};
+use crate::model::{Objection, Verdict, WayOut};
 use crate::phrase::{Text, text};
 use crate::plan::{
-    AppliedWhen, Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress,
-    ROLES_KNOWN_FOR, RequiredReads, Run, Stage, Step, When,
+    AppliedWhen, Approved, Check, Effect, Event, JournalEntry, JournalEvent, OUTDATED_DATA_LOSS,
+    Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Stage, Step, When,
 };
 use crate::planner;
 pub use interrupt::Interrupt;
@@ -61,6 +68,9 @@ const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
 
 /// How long the steps of a batch may take before their results are checked ahead of the promotion.
 const MAX_BATCH_CHECK_AGE: Duration = Duration::from_secs(4);
+
+/// How long the repeated preflight waits for an obstacle that may end by itself.
+const MAX_OBSTACLE_WAIT: Duration = Duration::from_secs(10);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -91,22 +101,26 @@ pub struct ExecutionOptions<'a> {
     pub report: &'a dyn Fn(Event),
 }
 
-/// Executes a plan, skipping the steps that `run` has completed.
+/// Executes a plan, skipping the steps that the run has completed. Each event is added to `current`
+/// before it is journaled, so that the caller knows the progress at any time.
 ///
 /// # Errors
 /// If the run stops early. The journal records the completed steps.
 pub async fn execute<T: ExecutionTarget, J: Journal>(
     approved: &Approved,
-    run: &Run,
+    current: &RefCell<Run>,
     target: &T,
     journal: &mut J,
     options: &ExecutionOptions<'_>,
 ) -> Result<(), StopReason> {
+    let run = current.borrow().clone();
     // A new plan was checked a moment ago.
     let is_new = run.entries.len() <= 1;
     let last_attempt = is_new.then(Stopwatch::start);
     let mut execution = Execution {
         plan: approved.plan(),
+        current,
+        lost_before_step: Duration::ZERO,
         target,
         journal,
         options,
@@ -120,11 +134,19 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
     let mut index = 0;
     let mut is_repeating = false;
     while let Some(step) = approved.plan().step(index) {
-        let batch = batch_starting_at(run, index);
+        if preflight::checkpoint(approved.plan()) == Some(index)
+            && run.progress(index) == Progress::Waiting
+            && let Err(stop) = execution.repeat_preflight(index).await
+        {
+            return Err(execution.record_stop(stop).await);
+        }
+
+        let batch = batch_starting_at(&run, index);
         let next = match &batch {
             Some(batch) => batch.end() + 1,
             None => index + 1,
         };
+        execution.lost_before_step = target.time_lost();
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
             (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => {
@@ -164,6 +186,10 @@ fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
 
 struct Execution<'e, T, J> {
     plan: &'e Plan,
+    /// The run with the events of this process. They have neither their time nor their author.
+    current: &'e RefCell<Run>,
+    /// [`ExecutionTarget::time_lost`] when the current step started.
+    lost_before_step: Duration,
     target: &'e T,
     journal: &'e mut J,
     options: &'e ExecutionOptions<'e>,
@@ -284,7 +310,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
             let effects: Vec<&Effect> = steps(part.clone()).map(|step| &step.effect).collect();
             let wait = Wait::start(plan, part.end - 1, "sending the requests");
-            match self.send(&wait, &effects).await? {
+            let mut sent = self.send(&wait, &effects).await?;
+            if let Err((index, SendError::Refused(_))) = sent
+                && self.is_in_pause()
+                && let Some(error) = self.target.passing_error()
+            {
+                sent = Err((index, SendError::RetryLater(error.message())));
+            }
+            match sent {
                 Ok(()) => {
                     if let Some(checked) = self.last_attempt
                         && checked.elapsed() > MAX_BATCH_CHECK_AGE
@@ -329,6 +362,40 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         Ok(())
     }
 
+    /// Stops the run if an obstacle has appeared since it was confirmed. One that may end by itself
+    /// gets a moment to do so.
+    async fn repeat_preflight(&mut self, index: usize) -> Result<(), StopReason> {
+        let target = self.target;
+        let options = self.options;
+        let mut wait = Wait::start(self.plan, index, "repeating the preflight");
+        loop {
+            let checking = Box::pin(target.preflight(index));
+            let checked = tokio::select! {
+                checked = with_ticks(checking, || wait.tick(target, options)) => checked,
+                () = options.interrupt.requested() => return Err(self.interrupted(index)),
+            };
+
+            match checked {
+                Ok(found) => {
+                    let obstacles = self.plan.overrides().remaining(found);
+                    if obstacles.is_empty() {
+                        return Ok(());
+                    }
+                    let reasons: Vec<Text> = obstacles.iter().map(Objection::full_reason).collect();
+                    let why = Text::join(&reasons, "; ");
+                    if obstacles.iter().any(Objection::is_lasting)
+                        || wait.elapsed() > MAX_OBSTACLE_WAIT
+                    {
+                        return Err(StopReason::Failed { step: index, why });
+                    }
+                    wait.set_reason(why, None);
+                }
+                Err(error) => wait.set_reason(error.message(), None),
+            }
+            self.wait(&wait, MAX_PAUSE).await?;
+        }
+    }
+
     /// Records why the run stopped. If the journal cannot be written either, the first reason is
     /// kept.
     async fn record_stop(&mut self, stop: StopReason) -> StopReason {
@@ -362,6 +429,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     async fn write(&mut self, step: usize, events: Vec<JournalEvent>) -> Result<(), StopReason> {
+        for event in &events {
+            self.current.borrow_mut().entries.push(JournalEntry {
+                at: self.plan.made_at,
+                author: String::new(),
+                event: event.clone(),
+            });
+        }
+
         let wait = Wait::start(self.plan, step, "writing the journal");
         let target = self.target;
         let options = self.options;
@@ -376,8 +451,17 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
+    fn is_in_pause(&self) -> bool {
+        self.current.borrow().is_in_pause()
+    }
+
+    /// Whether a request to stop takes effect now: outside the pause, or if an undo ends it.
+    fn may_stop(&self) -> bool {
+        self.current.borrow().way_out() != Some(WayOut::Resume)
+    }
+
     fn stop_if_interrupted(&self, step: usize) -> Result<(), StopReason> {
-        if self.options.interrupt.is_requested() {
+        if self.options.interrupt.is_requested() && self.may_stop() {
             Err(self.interrupted(step))
         } else {
             Ok(())
@@ -484,6 +568,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
+        let mut failing_since = None;
         let mut began = vec![JournalEvent::Began { step: index }];
         let started = Instant::now();
 
@@ -505,6 +590,18 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             may_be_applied = true;
             let attempt = Instant::now();
             let sent = self.send(&wait, &[&step.effect]).await?;
+            if let Err((_, SendError::Refused(_) | SendError::OutcomeUnknown(_))) = sent
+                && let Some(error) = self.target.passing_error()
+                && self
+                    .wait_to_retry(&wait, &error, &mut failing_since)
+                    .await?
+            {
+                if self.is_applied(index, step).await? == Applied::Yes {
+                    return Ok(Next::Following);
+                }
+                continue;
+            }
+
             let why = match sent.map_err(|(_, error)| error) {
                 Ok(()) => return Ok(Next::Following),
                 Err(SendError::Refused(why)) => {
@@ -514,18 +611,21 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
                     unknown_outcomes = 0;
+                    failing_since = None;
 
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5)
                         .max(attempt.elapsed())
                         .clamp(FIRST_PAUSE, MAX_BACKOFF);
                     // A command in a container is more expensive than a request to the API server.
-                    let shortest =
-                        if matches!(step.effect, Effect::Relocate { .. } | Effect::Rebind(_)) {
-                            Duration::ZERO
-                        } else {
-                            FIRST_PAUSE
-                        };
+                    let shortest = if matches!(
+                        step.effect,
+                        Effect::Relocate { .. } | Effect::Rebind(_) | Effect::Release { .. }
+                    ) {
+                        Duration::ZERO
+                    } else {
+                        FIRST_PAUSE
+                    };
                     let delay = match self.downtime_interval(&wait) {
                         Some(interval) => interval.max(shortest),
                         None => backoff,
@@ -619,7 +719,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     awake = Stopwatch::start();
                     self.journal.renew_lock().await.map_err(journal_error)?;
                 }
-                () = options.interrupt.requested(), if is_interruptible => {
+                () = options.interrupt.requested(), if is_interruptible && self.may_stop() => {
                     return Err(self.interrupted(wait.step));
                 }
             }

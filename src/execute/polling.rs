@@ -44,9 +44,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
             let target = self.target;
-            let options = self.options;
-            let reading = target.observe(check.required_reads());
-            let why = match with_ticks(reading, || wait.tick(target, options)).await {
+            let read = async || target.observe(check.required_reads()).await;
+            let observed = self.read_with_retries(&wait, read).await?;
+            let why = match observed {
                 Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
@@ -182,12 +182,64 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         wait: &Wait,
         reads: RequiredReads,
     ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
-        let reading = self.target.observe_while_waiting(reads);
-        let tick = || wait.tick(self.target, self.options);
+        let read = async || self.target.observe_while_waiting(reads).await;
         tokio::select! {
-            observed = with_ticks(reading, tick) => Ok(observed),
-            () = self.options.interrupt.requested() => Err(self.interrupted(wait.step)),
+            observed = self.read_with_retries(wait, read) => observed,
+            () = self.options.interrupt.requested(), if self.may_stop() => {
+                Err(self.interrupted(wait.step))
+            }
         }
+    }
+
+    /// Reads the cluster. In the pause, the run stops at an error that has not passed in time.
+    async fn read_with_retries(
+        &self,
+        wait: &Wait,
+        read: impl AsyncFn() -> Result<Snapshot, ClusterError>,
+    ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
+        let mut failing_since = None;
+        loop {
+            let tick = || wait.tick(self.target, self.options);
+            let error = match with_ticks(Box::pin(read()), tick).await {
+                Ok(snapshot) => return Ok(Ok(snapshot)),
+                Err(error) => error,
+            };
+            let was_retried = failing_since.is_some();
+            if self.wait_to_retry(wait, &error, &mut failing_since).await? {
+                continue;
+            }
+            if was_retried {
+                return Err(StopReason::Failed {
+                    step: wait.step,
+                    why: error.message(),
+                });
+            }
+            return Ok(Err(error));
+        }
+    }
+
+    /// Pauses after an error of the API server; `false` outside the pause of the run, or if the
+    /// error will not pass.
+    pub(super) async fn wait_to_retry(
+        &self,
+        wait: &Wait,
+        error: &ClusterError,
+        failing_since: &mut Option<Instant>,
+    ) -> Result<bool, StopReason> {
+        let since = *failing_since.get_or_insert_with(Instant::now);
+        if !self.is_in_pause() || !self.target.wait_to_retry(error, since).await {
+            return Ok(false);
+        }
+
+        let advice = if matches!(error, ClusterError::Unauthorized { .. }) {
+            "log in again in another terminal"
+        } else {
+            "retrying"
+        };
+        (self.options.report)(wait.event(text!("{}; {advice}", error.message())));
+        self.stop_if_interrupted(wait.step)?;
+        self.stop_if_timed_out(wait)?;
+        Ok(true)
     }
 
     /// The interval for polling the API server, if writes are paused during this wait.
@@ -219,6 +271,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let step = wait.step;
         let why = &wait.why;
+        let time_lost = self
+            .target
+            .time_lost()
+            .saturating_sub(self.lost_before_step);
         let expired = if let Some(limit) = self.downtime_limit(step)
             && let Some(down_since) = self.down_since
             && down_since.elapsed() >= limit
@@ -227,11 +283,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 "the downtime has reached {} s, the limit of --max-downtime",
                 limit.as_secs()
             )
-        } else if wait.has_timed_out() {
+        } else if wait.elapsed().saturating_sub(time_lost) >= wait.timeout {
             format!("timed out after {:?}", wait.timeout)
-        } else if let Some(deadline) = self.options.deadline
-            && Instant::now() >= deadline
-        {
+        } else if self.is_past_deadline() && !self.current.borrow().must_continue_for_writes() {
             "the run exceeded --timeout".to_owned()
         } else {
             return Ok(());
@@ -242,8 +296,17 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         })
     }
 
-    /// After the point of no return, the limit of the downtime is only reported.
+    fn is_past_deadline(&self) -> bool {
+        self.options
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
+    /// After the point of no return, `--timeout` and the limit of the downtime are only reported.
     fn overdue_note(&self, index: usize) -> Option<String> {
+        if self.is_past_deadline() && self.current.borrow().must_continue_for_writes() {
+            return Some("; --timeout has expired, but the pause must end first".to_owned());
+        }
         let limit = self.plan.max_downtime?.duration();
         if !self.is_in_write_pause(index) || self.down_since?.elapsed() < limit {
             return None;
@@ -277,7 +340,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             .map_err(|why| StopReason::Journal { step: index, why })?;
         tokio::select! {
             () = tokio::time::sleep(pause) => Ok(()),
-            () = self.options.interrupt.requested() => Err(self.interrupted(index)),
+            () = self.options.interrupt.requested(), if self.may_stop() => {
+                Err(self.interrupted(index))
+            }
         }
     }
 }
@@ -330,11 +395,6 @@ impl Wait {
     /// How long it has lasted.
     pub(super) fn elapsed(&self) -> Duration {
         self.started.elapsed()
-    }
-
-    /// Whether the step's timeout has expired.
-    pub(super) fn has_timed_out(&self) -> bool {
-        self.started.elapsed() >= self.timeout
     }
 
     /// Builds the progress event for this wait.

@@ -1,7 +1,11 @@
 //! The interface between the executor and a cluster.
 
+use std::time::Duration;
+
+use tokio::time::Instant;
+
 use crate::cluster::ClusterError;
-use crate::model::{Measure, Snapshot};
+use crate::model::{Measure, Objection, Snapshot};
 use crate::phrase::Text;
 use crate::plan::{Effect, RequiredReads};
 
@@ -26,6 +30,14 @@ pub trait ExecutionTarget {
         self.observe(reads).await
     }
 
+    /// The obstacles to the steps from `first` on. A target without admission has none.
+    ///
+    /// # Errors
+    /// If the cluster cannot be read now.
+    async fn preflight(&self, _first: usize) -> Result<Vec<Objection>, ClusterError> {
+        Ok(Vec::new())
+    }
+
     /// Sends an effect once.
     ///
     /// # Errors
@@ -47,6 +59,22 @@ pub trait ExecutionTarget {
 
     /// Names the server that has not responded yet, for the progress line.
     fn unresponsive_server(&self) -> Option<String>;
+
+    /// The error of the API server that has just made an effect fail, if it may pass.
+    fn passing_error(&self) -> Option<ClusterError> {
+        None
+    }
+
+    /// Pauses before another attempt; `false` if the error will not pass. The time is that of the
+    /// first error in a row.
+    async fn wait_to_retry(&self, _error: &ClusterError, _since: Instant) -> bool {
+        false
+    }
+
+    /// The time spent on such errors so far, including those of the journal.
+    fn time_lost(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 pub(super) async fn send_sequentially<T: ExecutionTarget + ?Sized>(

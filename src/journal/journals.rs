@@ -1,10 +1,11 @@
 //! The journals of one StatefulSet: finds runs, starts new ones, deletes old ones.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use serde_json::json;
 
 use super::lease::{Lease, TakeOver};
+use super::retry::Retry;
 use super::run_journal::Remote;
 use super::storage::Storage;
 use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
@@ -12,8 +13,12 @@ use super::{
     Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL,
     SUCCESSOR_UID_LABEL, disk, lease, to_json_line,
 };
-use crate::cluster::{Api, Cluster, Stopwatch, Stored};
-use crate::model::{Gap, Namespace, Resource, Rule, RunState, Snapshot, UnfinishedRun, Workload};
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stopwatch, Stored};
+use crate::collect::find_statefulset;
+use crate::model::{
+    CreatedObject, Gap, HOLD_FINALIZER, Labels, Namespace, Resource, Rule, RunState, Snapshot,
+    UnfinishedRun, Workload, created_labels,
+};
 use crate::plan::{
     Goal, JournalEntry, JournalEvent, OnInterruption, Permission, Plan, Run, RunStatus, WorkloadRef,
 };
@@ -38,6 +43,7 @@ pub enum JournalLocation {
 }
 
 /// The journals of one StatefulSet.
+#[derive(Clone)]
 pub struct Journals<'c> {
     pub cluster: &'c Cluster,
     pub workload: WorkloadRef,
@@ -174,20 +180,66 @@ impl Journals<'_> {
             "kind": "ConfigMap",
             "metadata": {
                 "name": self.configmap_name(&run.plan.id.0),
-                "labels": {STATEFULSET_UID_LABEL: self.workload.uid, MANAGED_BY: MANAGER},
                 "ownerReferences": self.storage().owners,
             },
             "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
-        let create = async {
-            self.configmaps()
-                .create(&configmap)
-                .await
-                .map_err(JournalError::Cluster)
+        let create = async || {
+            let mut labels = Box::pin(self.labels(&self.workload)).await?;
+            labels.insert(
+                STATEFULSET_UID_LABEL.to_owned(),
+                self.workload.uid.0.clone(),
+            );
+            let mut configmap = configmap.clone();
+            configmap["metadata"]["labels"] = json!(labels);
+            match self.configmaps().create(&configmap).await {
+                // The response to an earlier attempt may have been lost.
+                Err(ClusterError::Conflict(_)) if run.is_in_pause() => {
+                    self.read_if_unchanged(&run).await
+                }
+                created => {
+                    created.map_err(|error| JournalError::Cluster(error).or_denied(&self.workload))
+                }
+            }
         };
+        let create = Retry::opening(&run).send(self.cluster, create);
         let journal = Box::pin(self.lock(&run, undoes, create)).await?;
         self.prune().await;
         Ok(journal)
+    }
+
+    /// Sends the creation of the Lease and of a journal as dry runs, with their metadata only.
+    ///
+    /// # Errors
+    /// If the API server would refuse one of them.
+    pub async fn dry_run(&self, plan: &Plan) -> Result<(), JournalError> {
+        if self.location == JournalLocation::Local {
+            return Ok(());
+        }
+        let storage = self.storage();
+        let labels = Box::pin(self.labels(&self.workload)).await?;
+        let manifest = |version: &str, kind: &str, name: &str| {
+            json!({
+                "apiVersion": version,
+                "kind": kind,
+                "metadata": {"name": name, "labels": labels, "ownerReferences": storage.owners},
+            })
+        };
+        let lock = manifest("coordination.k8s.io/v1", "Lease", &storage.name);
+        let mut journal = manifest("v1", "ConfigMap", &self.configmap_name(&plan.id.0));
+        journal["metadata"]["labels"][STATEFULSET_UID_LABEL] = json!(self.workload.uid);
+
+        let leases = lease::api(self.cluster, &storage.namespace).with_mode(RequestMode::DryRun);
+        let configmaps = self.configmaps().with_mode(RequestMode::DryRun);
+        let (locked, written) = tokio::join!(leases.create(&lock), configmaps.create(&journal));
+        for answer in [locked.map(drop), written.map(drop)] {
+            match answer {
+                // The name is compared after admission.
+                Ok(()) | Err(ClusterError::Conflict(_)) => {}
+                Err(error) => return Err(JournalError::Cluster(error).or_denied(&self.workload)),
+            }
+        }
+        Ok(())
     }
 
     /// Locks the StatefulSet and continues the journal of a run with an event.
@@ -255,6 +307,40 @@ impl Journals<'_> {
         }
     }
 
+    /// Whether the process of a run has a file lock that this one cannot take over: that needs a
+    /// Lease on both sides.
+    pub fn is_blocked_by_file_lock(&self, run: &StoredRun) -> bool {
+        [self.location, run.location].contains(&JournalLocation::Local)
+            && matches!(disk::lock(&run.workload), Err(JournalError::Locked { .. }))
+    }
+
+    /// The labels of the journals and the Lease of a StatefulSet.
+    async fn labels(&self, set: &WorkloadRef) -> Result<Labels, JournalError> {
+        let found = find_statefulset(self.cluster, set)
+            .await
+            .map_err(JournalError::Cluster)?;
+        if let Some(workload) = found {
+            return Ok(created_labels(
+                &workload,
+                CreatedObject::Other,
+                &Labels::new(),
+            ));
+        }
+
+        // An interrupted run has deleted the StatefulSet to recreate it. Its Lease was admitted.
+        let storage = Storage::of(set, self.namespace.as_ref());
+        let lease = lease::api(self.cluster, &storage.namespace)
+            .find(&storage.name)
+            .await
+            .map_err(JournalError::Cluster)?;
+        let mut labels = lease
+            .and_then(|lease| lease.metadata.labels.clone())
+            .unwrap_or_default();
+        labels.remove(SUCCESSOR_UID_LABEL);
+        labels.insert(MANAGED_BY.to_owned(), MANAGER.to_owned());
+        Ok(labels)
+    }
+
     async fn acquire(&self, set: &WorkloadRef) -> Result<Option<Lease>, JournalError> {
         if self.location == JournalLocation::Local {
             return Ok(None);
@@ -265,15 +351,18 @@ impl Journals<'_> {
             TakeOver::No
         };
         let storage = Storage::of(set, self.namespace.as_ref());
+        let labels = Box::pin(self.labels(set)).await?;
         Lease::acquire(
             self.cluster,
             &storage,
+            &labels,
             &self.author,
             (self.now)(),
             take_over,
         )
         .await
         .map(Some)
+        .map_err(|error| error.or_denied(set))
     }
 
     /// Locks the StatefulSet, reads the journals again under the lock, and opens the journal of
@@ -285,14 +374,23 @@ impl Journals<'_> {
         configmap: impl Future<Output = Result<Stored<ConfigMap>, JournalError>>,
     ) -> Result<RunJournal<'_>, JournalError> {
         let waiting = Stopwatch::start();
-        let lease = self.acquire(&self.workload).await?;
+        let retry = Retry::opening(run);
+        let check_unchanged = async || self.check_unchanged(&run.plan, expected).await;
+        // A process that has written its journal meanwhile is alive. Without its lock it would
+        // stop, and this process would not continue in its place.
+        if self.take_over {
+            retry.send(self.cluster, &check_unchanged).await?;
+        }
+        let acquire = async || self.acquire(&self.workload).await;
+        let lease = retry.send(self.cluster, acquire).await?;
 
         let mut other_leases = Vec::new();
         let opened = async {
             // The other StatefulSets are locked only until the journal exists. From then on, the
             // unfinished run blocks changes to them.
             for set in self.others_with(&run.plan.others) {
-                other_leases.extend(self.acquire(&set).await?);
+                let acquire = async || self.acquire(&set).await;
+                other_leases.extend(retry.send(self.cluster, acquire).await?);
             }
             // The file lock is always taken, so that runs with local and cluster journals exclude
             // each other on this machine.
@@ -302,7 +400,7 @@ impl Journals<'_> {
                 locked => Some(locked?),
             };
 
-            self.check_unchanged(&run.plan, expected).await?;
+            retry.send(self.cluster, &check_unchanged).await?;
             if waiting.was_suspended() {
                 return Err(JournalError::Suspended);
             }
@@ -434,6 +532,48 @@ impl Journals<'_> {
         }
     }
 
+    /// The unfinished run, if it has stopped nothing, so that a failover may abandon it.
+    pub async fn yielding_to_failover<'r>(&self, found: &'r StoredRuns) -> Option<&'r Run> {
+        let stored = found.unfinished()?;
+        let run = stored.run.as_ref().ok()?;
+        // An undo is abandoned together with the run that it reverts.
+        let original = found
+            .readable()
+            .find(|other| other.plan.id == *run.plan.original_run())?;
+        if self.may_have_stopped(run).await || self.may_have_stopped(original).await {
+            return None;
+        }
+
+        // Two people who restore the same database must not stop each other.
+        let goal = &run.plan.goal;
+        let restores_writes = goal.is_failover()
+            || matches!(
+                goal,
+                Goal::Promote { from: None, .. } | Goal::ReadPositions | Goal::Recover { .. }
+            );
+        if restores_writes && !self.take_over && self.lock_conflict(stored).await.is_some() {
+            return None;
+        }
+        Some(run)
+    }
+
+    /// Whether a run may have stopped a member or its writes.
+    async fn may_have_stopped(&self, run: &Run) -> bool {
+        if run.has_begun_to_stop() {
+            return true;
+        }
+        let Some(planned) = run.unconfirmed_eviction() else {
+            return false;
+        };
+        let pods = self.cluster.namespaced::<Pod>(&run.plan.workload.namespace);
+        let Ok(pod) = Box::pin(pods.get(&planned.name)).await else {
+            return true;
+        };
+        // If the planned pod was replaced during a copy, the run has held its successor.
+        let is_target = pod.uid() == planned.uid.as_str() || pod.has_finalizer(HOLD_FINALIZER);
+        !is_target || pod.is_terminating()
+    }
+
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
     async fn unfinished_runs(&self, found: &StoredRuns, snapshot: &Snapshot) -> Vec<UnfinishedRun> {
         let Some(stored) = found.unfinished() else {
@@ -478,15 +618,23 @@ impl Journals<'_> {
             .workloads
             .iter()
             .find(|set| set.meta.uid == stored.workload.uid);
+        let yields_to_failover = self.yielding_to_failover(found).await.is_some();
+        // An eviction that was refused has paused nothing.
+        let write_pause = if yields_to_failover && run.unconfirmed_eviction().is_some() {
+            None
+        } else {
+            super::write_pause(run, stored.location, Some(snapshot))
+        };
         vec![UnfinishedRun {
             changes: run
                 .lasting_effects()
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
-            is_migration: matches!(run.plan.goal, Goal::Migrate { .. }),
             members: set.map(|set| goal.members(set)).unwrap_or_default(),
             moves_primary: goal.new_primary().is_some(),
+            write_pause,
+            yields_to_failover,
             ..self.describe(&stored.workload, summary, state)
         }]
     }
@@ -528,9 +676,10 @@ impl Journals<'_> {
             workload: current.unwrap_or(&self.workload).uid.clone(),
             summary,
             changes: Vec::new(),
-            is_migration: false,
             members: Vec::new(),
             moves_primary: false,
+            write_pause: None,
+            yields_to_failover: false,
             state,
         }
     }

@@ -9,11 +9,10 @@ use k8s_openapi::api::coordination::v1::{self as coordination, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde_json::{Value, json};
 
-use super::run_journal::retry_while_outcome_unknown;
 use super::storage::Storage;
 use super::{JournalError, process};
 use crate::cluster::{Api, Cluster, ClusterError, Stopwatch, Stored};
-use crate::model::Namespace;
+use crate::model::{Labels, Namespace};
 
 /// How long a Lease is valid after its last renewal.
 const LEASE_DURATION: Duration = Duration::from_secs(30);
@@ -51,6 +50,7 @@ impl Lease {
     pub(super) async fn acquire(
         cluster: &Cluster,
         storage: &Storage,
+        labels: &Labels,
         holder: &str,
         now: Timestamp,
         take_over: TakeOver,
@@ -60,6 +60,7 @@ impl Lease {
             "kind": "Lease",
             "metadata": {
                 "name": storage.name,
+                "labels": labels,
                 "annotations": {PROCESS_ANNOTATION: process::current_identity()},
                 "ownerReferences": storage.owners,
             },
@@ -71,7 +72,7 @@ impl Lease {
             attempts += 1;
             let acquired_lease = match api(cluster, &storage.namespace).create(&lease).await {
                 Err(ClusterError::Conflict(_)) => {
-                    acquire_existing(cluster, storage, holder, now, take_over).await
+                    acquire_existing(cluster, storage, labels, holder, now, take_over).await
                 }
                 acquired_lease => acquired_lease.map_err(JournalError::Cluster),
             };
@@ -118,7 +119,7 @@ impl Lease {
         if self.renewed.elapsed() < RENEW_INTERVAL {
             return Ok(());
         }
-        match self.write(cluster, now).await {
+        match self.confirm(cluster, now).await {
             Err(JournalError::Cluster(error))
                 if error.is_outcome_unknown() || self.renewed.elapsed() < LEASE_DURATION =>
             {
@@ -128,17 +129,12 @@ impl Lease {
         }
     }
 
-    /// Renews the Lease now, and retries until it is known whether this process still holds it.
+    /// Renews the Lease once, if no other process has acquired it.
     pub(super) async fn confirm(
         &mut self,
         cluster: &Cluster,
-        now: fn() -> Timestamp,
+        now: Timestamp,
     ) -> Result<(), JournalError> {
-        retry_while_outcome_unknown(async || self.write(cluster, now()).await).await
-    }
-
-    /// Renews the Lease once, if no other process has acquired it.
-    async fn write(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
         let patch = json!({
             "metadata": {"resourceVersion": self.version},
             "spec": {"renewTime": MicroTime(now)},
@@ -180,6 +176,7 @@ impl Lease {
 async fn acquire_existing(
     cluster: &Cluster,
     storage: &Storage,
+    labels: &Labels,
     author: &str,
     now: Timestamp,
     take_over: TakeOver,
@@ -203,6 +200,7 @@ async fn acquire_existing(
 
     let metadata = json!({
         "resourceVersion": found.version(),
+        "labels": labels,
         "annotations": {PROCESS_ANNOTATION: process::current_identity()},
     });
     let patch = json!({"metadata": metadata, "spec": spec(author, now)});
@@ -390,6 +388,7 @@ mod tests {
             let taken = Lease::acquire(
                 &cluster,
                 &storage(),
+                &Labels::new(),
                 "me",
                 Timestamp::UNIX_EPOCH,
                 TakeOver::No,
@@ -433,10 +432,7 @@ mod tests {
             });
             let mut lease = held_since(acquired);
             assert_eq!(
-                lease
-                    .confirm(&cluster, || Timestamp::UNIX_EPOCH)
-                    .await
-                    .is_ok(),
+                lease.confirm(&cluster, Timestamp::UNIX_EPOCH).await.is_ok(),
                 still_held
             );
         }
@@ -458,6 +454,7 @@ mod tests {
             let taken = Lease::acquire(
                 &cluster,
                 &storage(),
+                &Labels::new(),
                 "me",
                 Timestamp::UNIX_EPOCH,
                 TakeOver::No,

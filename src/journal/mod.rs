@@ -8,16 +8,20 @@
 mod disk;
 mod journals;
 mod lease;
+mod pause;
 mod process;
+mod retry;
 mod run_journal;
 mod storage;
 mod stored;
 
 pub use journals::{JournalLocation, Journals, read_unfinished};
+pub use pause::write_pause;
 pub use run_journal::RunJournal;
 pub use stored::{StoredRun, StoredRuns, list_runs, unfinished_recreations};
 
 use crate::cluster::ClusterError;
+use crate::model::{MANAGED_BY, MANAGER};
 use crate::plan::{JournalEvent, Run, Unreadable, WorkloadRef};
 use crate::planner;
 
@@ -26,9 +30,6 @@ const STATEFULSET_UID_LABEL: &str = "kubectl-stateful.io/set-uid";
 
 /// The label of the journals of a StatefulSet that was recreated, with the uid of the new one.
 const SUCCESSOR_UID_LABEL: &str = "kubectl-stateful.io/successor-uid";
-/// The label that marks journals, and its value.
-const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-const MANAGER: &str = "kubectl-stateful";
 
 /// Records the events of a run before it continues.
 #[expect(
@@ -77,6 +78,12 @@ pub enum JournalError {
     /// The API server refused the request, or did not respond.
     #[error("cannot write the journal: {0}")]
     Cluster(ClusterError),
+    /// An admission policy or a quota does not admit the journal or the lock of a StatefulSet.
+    #[error("cannot write the journal: {why}")]
+    Denied {
+        workload: Box<WorkloadRef>,
+        why: ClusterError,
+    },
     /// The plan does not fit into a `ConfigMap`.
     #[error("nothing was changed: the plan has {0} KiB, too much for a ConfigMap")]
     TooLarge(usize),
@@ -87,6 +94,26 @@ pub enum JournalError {
         path: String,
         why: String,
     },
+}
+
+impl JournalError {
+    /// Distinguishes a denial from a fault of the API server. A webhook denies with 400 by default,
+    /// and a `ValidatingAdmissionPolicy` with 422.
+    fn or_denied(self, workload: &WorkloadRef) -> Self {
+        if let Self::Cluster(
+            why @ ClusterError::Server {
+                code: 400 | 403 | 422,
+                ..
+            },
+        ) = &self
+        {
+            return Self::Denied {
+                workload: Box::new(workload.clone()),
+                why: why.clone(),
+            };
+        }
+        self
+    }
 }
 
 /// Reads a stored run, and checks that it is the run `id` of this StatefulSet. Nothing else makes a

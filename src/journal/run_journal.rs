@@ -1,24 +1,17 @@
 //! The open journal of one run.
 
 use std::fs::File;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
-use tokio::time::Instant;
 
 use super::journals::serialize_entries;
 use super::lease::Lease;
+use super::retry::Retry;
 use super::{Journal, JournalError, disk};
 use crate::cluster::{Api, Cluster, ClusterError};
 use crate::plan::{JournalEntry, JournalEvent, Run};
-
-/// How long to wait for a server that does not respond. Nothing else is done meanwhile.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// The pause between two attempts.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The open journal of one run. Only the holder of the lock writes it, and each write is
 /// conditional on the `resourceVersion`.
@@ -75,7 +68,9 @@ impl<'c> RunJournal<'c> {
 
 impl Journal for RunJournal<'_> {
     async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
-        let at = (self.now)();
+        let now = self.now;
+        let at = now();
+        let retry = Retry::writing(&self.run);
         let begins = events
             .iter()
             .any(|event| matches!(event, JournalEvent::Began { .. }));
@@ -93,18 +88,19 @@ impl Journal for RunJournal<'_> {
         self.run.entries.extend(new);
         let after = serialize_entries(&self.run.entries);
 
-        let Some(remote) = &mut self.remote else {
+        let Some(Remote {
+            cluster,
+            configmaps,
+            name,
+            version,
+            lease,
+        }) = &mut self.remote
+        else {
             return Ok(());
         };
-        let written = retry_while_outcome_unknown(async || {
-            write(
-                &remote.configmaps,
-                &remote.name,
-                &mut remote.version,
-                &before,
-                &after,
-            )
-            .await
+        let cluster = *cluster;
+        let written = retry.send(cluster, async || {
+            write(configmaps, name, version, &before, &after).await
         });
         if !begins {
             return written.await;
@@ -112,39 +108,31 @@ impl Journal for RunJournal<'_> {
 
         // A step may begin only while this process holds the Lease. Database clients may be blocked
         // meanwhile, so both requests are sent concurrently.
-        let (written, held) = tokio::join!(written, remote.lease.confirm(remote.cluster, self.now));
+        let held = retry.send(cluster, async || lease.confirm(cluster, now()).await);
+        let (written, held) = tokio::join!(written, held);
         held.and(written)
     }
 
     async fn renew_lock(&mut self) -> Result<(), JournalError> {
-        match &mut self.remote {
-            Some(remote) => remote.lease.renew(remote.cluster, (self.now)()).await,
-            None => Ok(()),
+        let Some(remote) = &mut self.remote else {
+            return Ok(());
+        };
+        match remote.lease.renew(remote.cluster, (self.now)()).await {
+            // The lock is confirmed before the next change, with retries.
+            Err(JournalError::Cluster(_)) if self.run.is_in_pause() => Ok(()),
+            renewed => renewed,
         }
     }
 
     async fn confirm_lock(&mut self) -> Result<(), JournalError> {
-        match &mut self.remote {
-            Some(remote) => remote.lease.confirm(remote.cluster, self.now).await,
-            None => Ok(()),
-        }
-    }
-}
-
-/// Repeats a conditional write until its outcome is known.
-pub(super) async fn retry_while_outcome_unknown(
-    mut write: impl AsyncFnMut() -> Result<(), JournalError>,
-) -> Result<(), JournalError> {
-    let began = Instant::now();
-    loop {
-        match write().await {
-            Err(JournalError::Cluster(error))
-                if error.is_outcome_unknown() && began.elapsed() <= RETRY_TIMEOUT =>
-            {
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            }
-            done => return done,
-        }
+        let now = self.now;
+        let Some(Remote { cluster, lease, .. }) = &mut self.remote else {
+            return Ok(());
+        };
+        let cluster = *cluster;
+        Retry::writing(&self.run)
+            .send(cluster, async || lease.confirm(cluster, now()).await)
+            .await
     }
 }
 

@@ -62,10 +62,15 @@ impl StoredRuns {
 
     /// The newest promotion that has fenced a member.
     pub fn last_fencing(&self) -> Option<&Run> {
-        self.promotions().rfind(|run| {
-            run.plan
+        self.readable().rfind(|run| {
+            let plan = &run.plan;
+            let fences = plan
                 .steps()
-                .any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }))
+                .any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }));
+            // An exchange, or its way back, may fence its candidate.
+            let fences_candidate = plan.rebindings().any(|(_, rebinding)| rebinding.fenced);
+            let is_undone = matches!(run.status(), RunStatus::Undone { .. });
+            !is_undone && (fences_candidate || (fences && plan.goal.new_primary().is_some()))
         })
     }
 

@@ -67,6 +67,10 @@ pub enum Code {
     #[serde(rename = "volume-of-another-pvc")]
     #[strum(serialize = "volume-of-another-pvc")]
     VolumeOfAnotherClaim,
+    /// Two PVs refer to the same directory or disk.
+    VolumeLocationShared,
+    /// The directory of a PV is named after the PVC of another member.
+    VolumeDirectoryExchanged,
     /// A volume cannot be attached to the node of its pod.
     VolumeNotAttached,
     /// A pod is on a node that its volume does not allow.
@@ -257,6 +261,8 @@ pub enum Code {
     PrimaryReadOnly,
     /// Prepared transactions were neither committed nor rolled back.
     PreparedTransactions,
+    /// An unfinished run has paused writes.
+    WritesDown,
     /// A run of this program did not end.
     UnfinishedRun,
     /// An abandoned run has left a temporary change.
@@ -267,6 +273,8 @@ pub enum Code {
     ProbeFailed,
     /// A server requires a login, and its container has no credentials.
     CredentialsMissing,
+    /// The user lacks the permissions that a failover would need.
+    FailoverForbidden,
     /// A resource could not be read.
     NotRead,
 }
@@ -281,6 +289,7 @@ impl Code {
                 | Self::TemplateSmaller
                 | Self::ClaimsOrphaned
                 | Self::VolumeRetained
+                | Self::VolumeDirectoryExchanged
                 | Self::PolicyDeletesData
                 | Self::DataWithoutClaim
                 | Self::VolumesInOneZone
@@ -296,6 +305,7 @@ impl Code {
                 | Self::ZoneShared
                 | Self::SingleCopy
                 | Self::PersistenceOff
+                | Self::FailoverForbidden
                 | Self::NotRead
         )
     }
@@ -316,6 +326,8 @@ pub enum Variant {
     NodeDisk,
     /// Only an event shows that the node of a pod is down, because nodes were not read.
     NodeReportedDown,
+    /// Objects were not read because the user has permissions only in the namespace.
+    OutsideNamespace,
     /// A member has founded a cluster instead of joining the others.
     Founder,
     /// The primaries are not known to have been one cluster: they may be independent servers.
@@ -330,6 +342,4 @@ pub enum Variant {
     KilledByProbe,
     /// The volume of a pod is on the node of another member, which its anti-affinity excludes.
     SharedVolumeNode,
-    /// The run is a migration or a rebuild.
-    Migration,
 }

@@ -8,8 +8,9 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName,
-    RETAINED_LABEL, Uid, VolumeName, WorkloadName,
+    ClaimName, FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName,
+    OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, Uid, VolumeName, WorkloadName, WritePause,
+    keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
@@ -65,7 +66,7 @@ pub enum Request {
     Failover(WorkloadName),
     Migrate(PodName),
     Rebuild(PodName),
-    /// Deletes the old volumes of a StatefulSet, and removes its taints.
+    /// Deletes the old volumes of a StatefulSet, and removes its holds and taints.
     Cleanup(WorkloadName),
     /// `template` is needed only if the StatefulSet has several.
     Resize {
@@ -81,6 +82,8 @@ pub enum Request {
     HoldRollout(WorkloadName),
     Resume(WorkloadName),
     Undo(WorkloadName),
+    /// Resumes or undoes a run from any machine, without waiting for its lock to expire.
+    EndPause(WritePause),
 }
 
 /// A change by kubectl itself.
@@ -89,6 +92,8 @@ pub enum Change {
     DeletePod(PodName),
     /// Removes a pod without its kubelet.
     ForceDeletePod(PodName),
+    /// Removes [`FENCE_FINALIZER`] from a pod that has no other finalizer.
+    UnfencePod(PodName),
     /// Deletes the pods of a proxy, by their label selector.
     RestartProxy(BTreeMap<String, String>),
     /// Creates the pod `to` from the manifest of another member, in the place of a controller that
@@ -113,13 +118,13 @@ pub enum Change {
     RetainVolume(VolumeName),
     /// Turns the copy of an abandoned migration into a retained volume of `claim`. `retained_for`
     /// is the value of [`RETAINED_LABEL`].
-    ReleaseVolume {
+    KeepCopy {
         volume: VolumeName,
         claim: ClaimName,
         retained_for: String,
     },
-    /// Binds a fenced PV to its PVC again. It keeps the reclaim policy Retain: with Delete, it
-    /// would be erased while it is still Released.
+    /// Binds a fenced PV to its PVC again. It keeps the reclaim policy Retain: with Delete, a PV
+    /// that is Released, because its keeper was deleted, would be erased.
     UnfenceVolume {
         volume: VolumeName,
         claim: ClaimName,
@@ -261,6 +266,7 @@ impl Request {
             Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
             Self::Resume(_) => "resume",
             Self::Undo(_) => "undo",
+            Self::EndPause(pause) => pause.way_out.subcommand(),
         }
     }
 
@@ -299,6 +305,16 @@ impl Request {
             Self::HoldRollout(set) => command("rollout {} --hold", &[set]),
             Self::Resume(set) => command("resume {}", &[set]),
             Self::Undo(set) => command("undo {}", &[set]),
+            Self::EndPause(pause) => {
+                let mut arguments = command(
+                    "{} {} --run {} --take-over",
+                    &[&self.name(), &pause.set, &pause.run],
+                );
+                if pause.is_local {
+                    arguments += " --journal local";
+                }
+                arguments
+            }
         }
     }
 
@@ -326,6 +342,7 @@ impl Request {
             Self::HoldRollout(set) => format!("hold the rollout of {set}"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),
+            Self::EndPause(_) => "end the pause of writes".to_owned(),
         }
     }
 }
@@ -344,7 +361,8 @@ impl Change {
         };
         let rename = command(
             concat!(
-                r"| sed -E '/^  nodeName:/d; s/(ame: [a-z0-9.-]*){}$/\1{}/; ",
+                r"| sed -E '/^  nodeName:/d; /^  - kubectl-stateful.io.fence$/d; ",
+                r"s/(ame: [a-z0-9.-]*){}$/\1{}/; ",
                 r#"s/(pod-index:).*/\1 "{}"/'"#
             ),
             &[from, to, ordinal],
@@ -356,7 +374,7 @@ impl Change {
         !matches!(
             self,
             Self::RetainVolume(_)
-                | Self::ReleaseVolume { .. }
+                | Self::KeepCopy { .. }
                 | Self::UnfenceVolume { .. }
                 | Self::DeleteAttachment(_)
                 | Self::Uncordon(_)
@@ -385,6 +403,16 @@ impl Change {
                 format!("delete pods -l {}", selector.iter().map(pair).join(","))
             }
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
+            Self::UnfencePod(pod) => {
+                let json = serde_json::json!([
+                    {"op": "test", "path": "/metadata/finalizers", "value": [FENCE_FINALIZER]},
+                    {"op": "replace", "path": "/metadata/finalizers", "value": []},
+                ]);
+                format!(
+                    "patch pod {} --type json -p '{json}'",
+                    command("{}", &[pod])
+                )
+            }
             Self::CopyPod { .. } => "create -f -".to_owned(),
             Self::LabelPod { pod, labels } => {
                 format!(
@@ -412,14 +440,16 @@ impl Change {
                 volume,
                 r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#,
             ),
-            Self::ReleaseVolume {
+            Self::KeepCopy {
                 volume,
                 claim,
                 retained_for,
             } => {
+                // Without a uid the PV is Available. Other tools take a Released one for garbage.
+                let keeper = keeper_name(claim.as_str(), volume.as_str());
                 let json = serde_json::json!({
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained_for}},
-                    "spec": {"claimRef": {"name": claim, "uid": "released"}},
+                    "spec": {"claimRef": {"name": keeper, "uid": null}},
                 });
                 patch("pv", volume, &json.to_string())
             }
@@ -480,6 +510,7 @@ impl Change {
     fn action(&self) -> String {
         match self {
             Self::DeletePod(pod) | Self::ForceDeletePod(pod) => format!("delete {pod}"),
+            Self::UnfencePod(pod) => format!("remove the fence from pod/{pod}"),
             Self::RestartProxy(_) => "restart the proxy".to_owned(),
             Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),
@@ -493,7 +524,7 @@ impl Change {
             Self::RetainVolume(volume) => {
                 format!("set the reclaim policy of pv/{volume} to Retain")
             }
-            Self::ReleaseVolume { volume, .. } => format!("release pv/{volume}"),
+            Self::KeepCopy { volume, .. } => format!("keep pv/{volume} until `cleanup`"),
             Self::UnfenceVolume { volume, .. } => format!("remove the fence from pv/{volume}"),
             Self::DeleteAttachment(_) => "detach the volume".to_owned(),
             Self::Uncordon(node) => format!("uncordon {node}"),

@@ -6,6 +6,8 @@ mod code;
 mod command;
 mod finding;
 mod known;
+mod labels;
+mod location;
 mod meta;
 mod names;
 mod network_policy;
@@ -13,6 +15,7 @@ mod node;
 mod objection;
 mod obstacle;
 mod part;
+mod pause;
 mod pod;
 mod quantity;
 mod related_objects;
@@ -32,6 +35,9 @@ pub use code::{Code, Variant};
 pub use command::{Call, Change, Command, Request, Verb};
 pub use finding::{Finding, FindingRef, Form, Quote, Remedy, Severity, Source, Wording};
 pub use known::Known;
+pub use labels::{
+    CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_OPT_OUTS, created_labels, labels_hint,
+};
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName,
@@ -45,9 +51,10 @@ pub use node::{
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
+pub use pause::{WayOut, WritePause, Writes};
 pub use pod::{
-    ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name,
-    is_at,
+    ContainerLog, ContainerState, End, FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Phase, Pod,
+    REVISION_LABEL, helper_pod_name, is_at,
 };
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use related_objects::{
@@ -61,10 +68,10 @@ pub use snapshot::{
     Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun,
 };
 pub use storage::{
-    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, FENCED_UID, NodeTerm,
-    POSITION_ANNOTATION, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
-    RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, UNREADABLE, Volume, VolumeUsage,
-    copy_claim_name, is_fence_reference, lent_claim_name, retained_for,
+    Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
+    POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RETAINED_DATA_LABEL, RETAINED_LABEL,
+    ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, UNREADABLE, Volume,
+    VolumeUsage, copy_claim_name, keeper_name, kept_claim, retained_for,
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{

@@ -1,14 +1,11 @@
 //! NetworkPolicies, and the connections that they block. What is not looked up counts as allowed:
 //! address ranges and named ports.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use itertools::Itertools;
 
-use super::{Meta, Selector};
-
-type Labels = BTreeMap<String, String>;
+use super::{Labels, Meta, Selector};
 
 /// The only label of a namespace that is known without reading it.
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";

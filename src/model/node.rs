@@ -5,8 +5,8 @@ use super::{Condition, Meta, NodeName};
 /// The label with a node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// The prefix of the taint that keeps a member off its old node during a migration. The run ID is
-/// appended, because a node has each key only once, and several members may be migrated from it at
+/// The prefix of the taint that reserves the target node of a migration for its member. The run ID
+/// is appended, because a node has each key only once, and several members may be migrated to it at
 /// the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 

@@ -12,6 +12,12 @@ pub const REVISION_LABEL: &str = "controller-revision-hash";
 /// The label of helper pods; its value is the run.
 pub const HELPER_LABEL: &str = "kubectl-stateful.io/run";
 
+/// The finalizer that keeps the pod of a member, and so the member down, during a run.
+pub const HOLD_FINALIZER: &str = "kubectl-stateful.io/hold";
+
+/// The same for a former primary whose volumes the user may not take away. It stays after the run.
+pub const FENCE_FINALIZER: &str = "kubectl-stateful.io/fence";
+
 /// The name of the helper pod on the volumes of a member.
 pub fn helper_pod_name(member: &PodName) -> String {
     format!("kubectl-stateful-{member}")
@@ -51,6 +57,53 @@ impl Pod {
     /// The pod's name.
     pub fn name(&self) -> PodName {
         PodName(self.meta.name.clone())
+    }
+
+    /// Whether it has the [`HOLD_FINALIZER`].
+    pub fn is_held(&self) -> bool {
+        self.meta
+            .finalizers
+            .iter()
+            .any(|name| name == HOLD_FINALIZER)
+    }
+
+    /// Whether it has the [`FENCE_FINALIZER`]. A held pod that was terminating already has got a
+    /// label instead.
+    pub fn is_fenced(&self) -> bool {
+        let is_labelled = self.is_held() && self.meta.labels.contains_key(super::FENCE_LABEL);
+        is_labelled
+            || self
+                .meta
+                .finalizers
+                .iter()
+                .any(|name| name == FENCE_FINALIZER)
+    }
+
+    /// Whether it is deleted, and one of those finalizers keeps its member from starting again.
+    pub fn blocks_successor(&self) -> bool {
+        self.meta.deleting.is_some() && (self.is_held() || self.is_fenced())
+    }
+
+    /// Whether it blocks its successor, and runs nothing any more.
+    pub fn is_held_down(&self) -> bool {
+        let has_ended = matches!(self.phase.as_str(), "Succeeded" | "Failed");
+        self.blocks_successor() && (has_ended || self.node.is_none())
+    }
+
+    /// Whether a container besides its init containers has started. The kubelet also reports an end
+    /// for those that it has never created.
+    pub fn has_run(&self) -> bool {
+        let is_real = |end: &End| end.reason != "ContainerStatusUnknown";
+        self.container_states
+            .iter()
+            .filter(|state| !state.init)
+            .any(|state| match &state.now {
+                Phase::Running { .. } => true,
+                Phase::Ended(end) if is_real(end) => true,
+                Phase::Ended(_) | Phase::Waiting { .. } | Phase::Unknown => {
+                    state.last_end.as_ref().is_some_and(is_real)
+                }
+            })
     }
 
     /// Whether `host` refers to this pod.

@@ -198,9 +198,11 @@ rules! {
     // Volumes and nodes
     Claim: "the PVC must be Bound";
     ClaimsDeleted: "PVCs are kept unless --delete-pvcs is set";
-    Finalizer allow Downtime: "the PVC is deleted and created again, and the member is down until \
-        its finalizers are removed";
+    Finalizer: "a PVC can be replaced only while it has no finalizer of another controller";
     Volume: "the PV must be Bound";
+    SharedLocation: "each volume must have a directory or disk of its own";
+    NamedDirectory allow DataLoss: "a directory that is named after its PVC must stay with it: a \
+        new PVC of that name would share it with a running server";
     Class: "the StorageClass is needed to provision the new volume";
     Resize: "the PVC must not be resizing";
     Fit: "the data must fit into its volumes and their quota";
@@ -208,7 +210,14 @@ rules! {
     Target: "the node must be able to run the pod and use its volumes";
     OtherNode allow Placement: "the scheduler must have no other choice than --to";
 
+    // The preflight
+    Admission: "the API server must accept every request of the plan and of its way back";
+    Quota: "every ResourceQuota must have room for the objects of the plan";
+    NextPod allow Crash: "the StatefulSet controller must be able to create the member's next pod";
+    Room allow Crash: "a node that reaches the volumes of a member must have room for its pod";
+
     // Earlier runs
+    Held: "a pod with the finalizer of an earlier run stays terminating when it is deleted";
     Irreversible: "a run cannot be undone after its point of no return";
     Journal allow ForeignJournal: "a journal from another machine may refer only to its own \
         StatefulSet";

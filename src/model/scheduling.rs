@@ -61,15 +61,6 @@ impl SchedulingRules {
                 .any(|toleration| toleration.covers(taint))
     }
 
-    /// Whether the pod tolerates all `NoSchedule` taints.
-    pub fn tolerates_everything(&self) -> bool {
-        self.tolerations.iter().any(|one| {
-            one.key.is_empty()
-                && one.operator == "Exists"
-                && matches!(one.effect.as_str(), "" | "NoSchedule")
-        })
-    }
-
     /// Whether the pod can be scheduled on a cordoned node.
     pub fn tolerates_cordon(&self) -> bool {
         let (key, effect) = (UNSCHEDULABLE_TAINT.to_owned(), "NoSchedule".to_owned());
@@ -169,7 +160,7 @@ mod tests {
         assert!(!SchedulingRules::default().tolerates_cordon());
         assert!(rules_with_toleration(UNSCHEDULABLE_TAINT, "Exists", "", "").tolerates_cordon());
         let all = rules_with_toleration("", "Exists", "", "NoSchedule");
-        assert!(all.tolerates_cordon() && all.tolerates_everything());
-        assert!(!rules_with_toleration("", "Exists", "", "NoExecute").tolerates_everything());
+        assert!(all.tolerates_cordon());
+        assert!(!rules_with_toleration("", "Exists", "", "NoExecute").tolerates_cordon());
     }
 }

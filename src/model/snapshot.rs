@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event,
     Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Pdb, Pod, PodName, Service,
-    StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
+    StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload, WritePause,
 };
 
 /// All data that was read at one moment.
@@ -62,20 +62,53 @@ pub struct Snapshot {
     /// For each StatefulSet, the member of its database that was promoted last, according to the
     /// journals.
     pub last_promoted: BTreeMap<Uid, PodName>,
+    /// Whether the API server has reported that the user may not patch PVs. False if it was not
+    /// asked.
+    pub are_volumes_read_only: bool,
+    /// Why admission has denied the dry run of a fence on a PV. Only a failover sends it.
+    pub fence_denial: Option<String>,
     /// Resources that could not be read completely, at most one entry for each.
     pub gaps: Vec<Gap>,
 }
 
 impl Snapshot {
+    /// Like [`Workload::claims_of`], without the PVCs that another StatefulSet of the database
+    /// mounts too, such as a WAL archive.
+    pub fn own_claims<'s>(&self, set: &'s Workload, member: &PodName) -> Vec<(&'s str, String)> {
+        let mut claims = set.claims_of(member);
+        if !set.claim_templates.is_empty() {
+            return claims;
+        }
+
+        for other in self.database_of(set) {
+            if other.meta.name != set.meta.name {
+                claims.retain(|(_, name)| !other.has_plain_claim(name));
+            }
+        }
+        claims
+    }
+
     /// The PVCs of a member that name a PV, each with that PV.
     pub fn volumes_of(
         &self,
         set: &Workload,
         member: &PodName,
     ) -> impl Iterator<Item = (&Claim, &Volume)> {
-        set.claims_of(member)
+        self.own_claims(set, member)
             .into_iter()
             .filter_map(move |(_, name)| self.volume_of(set, &name))
+    }
+
+    /// A volume of a member that a node is known to be unable to mount.
+    pub fn volume_out_of_reach(&self, member: &PodName, node: &str) -> Option<&Volume> {
+        let set = self
+            .workloads
+            .iter()
+            .find(|set| set.has_member(member.as_str()))?;
+        let node = self.nodes.iter().find(|found| found.meta.name == node)?;
+        self.volumes_of(set, member)
+            .map(|(_, volume)| volume)
+            .find(|volume| !volume.is_accessible_from(node))
     }
 
     /// A PVC in the namespace of a StatefulSet, with its PV.
@@ -202,6 +235,7 @@ impl Snapshot {
             pods.iter()
                 .flat_map(|pod| &pod.claims)
                 .any(|(_, claim)| claim.as_str() == name)
+                || sets.iter().any(|set| set.has_plain_claim(name))
         };
         let is_claim =
             |of: &Namespace, name: &str| is_own(of, name) || of == namespace && is_used(name);
@@ -242,6 +276,8 @@ impl Snapshot {
             }),
             runs: self.runs.clone(),
             last_promoted: self.last_promoted.clone(),
+            are_volumes_read_only: self.are_volumes_read_only,
+            fence_denial: self.fence_denial.clone(),
             gaps: self.gaps.clone(),
             pods,
             ..Self::default()
@@ -306,6 +342,8 @@ impl Snapshot {
             probes,
             runs,
             last_promoted,
+            are_volumes_read_only,
+            fence_denial,
             gaps,
         } = other;
         self.workloads.extend(workloads);
@@ -329,6 +367,8 @@ impl Snapshot {
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
         self.last_promoted.extend(last_promoted);
+        self.are_volumes_read_only |= are_volumes_read_only;
+        self.fence_denial = self.fence_denial.take().or(fence_denial);
         for gap in gaps {
             self.record_gap(gap);
         }
@@ -392,12 +432,14 @@ pub struct UnfinishedRun {
     pub summary: String,
     /// The steps that were started and that an undo would revert.
     pub changes: Vec<String>,
-    /// Whether it migrates or rebuilds a member, which its gate pod may keep from being scheduled.
-    pub is_migration: bool,
     /// The members that it stops, starts or gives another role.
     pub members: Vec<PodName>,
     /// Whether it changes the primary.
     pub moves_primary: bool,
+    /// Set if it has paused writes, and has not resumed them.
+    pub write_pause: Option<WritePause>,
+    /// Whether a failover may start, and abandons it.
+    pub yields_to_failover: bool,
     /// What it needs.
     pub state: RunState,
 }
@@ -522,6 +564,25 @@ pub struct Gap {
     /// Whether reading it was attempted. If not, it is unknown, but there is no error to report.
     #[serde(rename = "asked")]
     pub attempted: bool,
+}
+
+impl Gap {
+    /// Whether the user lacks a permission that no role in a namespace can grant. A report stores
+    /// only the text of the reason.
+    pub fn needs_cluster_role(&self) -> bool {
+        let is_outside_namespace = matches!(
+            self.resource,
+            Resource::Volumes
+                | Resource::Classes
+                | Resource::Nodes
+                | Resource::Usage
+                | Resource::Attachments
+                | Resource::CsiNodes
+                | Resource::Heartbeats
+                | Resource::StrandedPods
+        );
+        is_outside_namespace && self.why.starts_with("forbidden")
+    }
 }
 
 impl fmt::Display for Gap {

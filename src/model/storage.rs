@@ -18,19 +18,26 @@ pub const RETAINED_DATA_LABEL: &str = "kubectl-stateful.io/retained-data";
 pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
 
 /// The label of a new PV that has replaced the old one of a member, who may start on it from then
-/// on. Its value is the uid of the member's pod at that time: as long as that pod is pending, the
-/// member has not started.
+/// on. Its value is the uid of the member's pod at that time: as long as that pod is held or
+/// pending, the member has not started.
 pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
 
-/// The label of a fenced PV. Its value is the reclaim policy that the PV had before.
+/// The label of a PV that is fenced, or on its way to another PVC. Its value is the reclaim policy
+/// that the PV had before.
 ///
 /// The fence is a reference to another PVC than that of the member. That PVC is then `Lost`: the
 /// scheduler places no pod with it, no kubelet mounts it, and it cannot get another volume. No Node
 /// takes part, because clouds delete those by themselves.
 pub const FENCE_LABEL: &str = "kubectl-stateful.io/fenced";
 
-/// The uid in the reference of a fenced PV. No PVC has it.
-pub const FENCED_UID: &str = "fenced";
+/// The label of a keeper: the PVC of a fenced or retained volume. Its value is the uid of the PV.
+pub const KEEPER_LABEL: &str = "kubectl-stateful.io/keeps";
+
+const KEEPER_PREFIX: &str = "kubectl-stateful-kept-";
+
+/// The finalizer that Kubernetes removes from a PVC once no pod has it.
+/// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
+pub const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// The annotation of a PVC that has taken over the volume of an older one, with the creation time
 /// of that.
@@ -43,14 +50,15 @@ pub const POSITION_ANNOTATION: &str = "kubectl-stateful.io/position";
 /// Begins the value of [`POSITION_ANNOTATION`] if the helper pod has failed.
 pub const UNREADABLE: &str = "unreadable: ";
 
-/// The name of the temporary PVC with which a helper pod mounts the fenced volume of a PVC.
-pub fn lent_claim_name(claim: &str) -> String {
-    format!("kubectl-stateful-fenced-{claim}")
+/// The name of the keeper of a volume that was taken from a PVC, which may have had several.
+pub fn keeper_name(claim: &str, volume: &str) -> String {
+    format!("{KEEPER_PREFIX}{}-{claim}", short_hash(volume).split_off(8))
 }
 
-/// Whether a PV with this reference to a PVC cannot be used by its member.
-pub fn is_fence_reference(name: &str, uid: &str) -> bool {
-    uid == FENCED_UID || name.starts_with(&lent_claim_name(""))
+/// The PVC in a [`keeper_name`]; `None` for any other name.
+pub fn kept_claim(keeper: &str) -> Option<&str> {
+    let (_, claim) = keeper.strip_prefix(KEEPER_PREFIX)?.split_once('-')?;
+    Some(claim)
 }
 
 /// The data on a retained PV.
@@ -99,8 +107,8 @@ impl RetainedData {
         };
         let mut successors =
             std::iter::successors(successor(&volume), successor).take(volumes.len());
-        let is_orphaned =
-            labelled(volume) == Self::Superseded && !successors.any(|one| one.phase == "Bound");
+        let is_orphaned = labelled(volume) == Self::Superseded
+            && !successors.any(|one| one.phase == "Bound" && !one.is_unused());
         if is_orphaned {
             Self::Unique
         } else {
@@ -170,6 +178,9 @@ pub struct Claim {
     /// Whether it has got the volume of another member. The creation time in `meta` is then that of
     /// the PVC of that member.
     pub is_exchanged: bool,
+    /// Whether it is `Lost` and has the annotation [`FENCE_LABEL`]. That shows the fence where the
+    /// PV cannot be read, or was deleted.
+    pub is_fenced: bool,
     /// The value of [`POSITION_ANNOTATION`].
     pub position: Option<String>,
     /// `Pending`, `Bound` or `Lost`.
@@ -288,8 +299,11 @@ pub struct Volume {
     pub message: String,
     /// Whether it was created manually: no provisioner deletes its data.
     pub is_static: bool,
-    /// The PVC that it is bound to or reserved for.
+    /// The PVC that it is bound to or reserved for. With a `keeper`, the name is that of the PVC
+    /// from which it was taken.
     pub claim: Option<ClaimReference>,
+    /// The PVC that keeps it while no member uses it: see [`KEEPER_LABEL`]. It may not exist.
+    pub keeper: Option<ClaimName>,
     /// Its storage class.
     pub class: String,
     pub access_modes: Vec<String>,
@@ -299,6 +313,8 @@ pub struct Volume {
     pub reclaim_policy: String,
     /// The type of storage: the name of a CSI driver, `local`, `hostPath`, `nfs`, ...
     pub source: String,
+    /// Its path, `SERVER:PATH` for NFS, or the handle of its CSI driver; empty if it is unknown.
+    pub location: String,
     /// Its node affinity: at least one term must match; empty means that it is available on every
     /// node.
     pub node_terms: Vec<NodeTerm>,
@@ -307,11 +323,12 @@ pub struct Volume {
 impl Volume {
     /// Whether it belongs to a former primary, which cannot start with it: see [`FENCE_LABEL`].
     pub fn is_fenced(&self) -> bool {
-        self.meta.labels.contains_key(FENCE_LABEL)
-            && self
-                .claim
-                .as_ref()
-                .is_some_and(|claim| is_fence_reference(claim.name.as_str(), claim.uid.as_str()))
+        self.meta.labels.contains_key(FENCE_LABEL) && self.keeper.is_some()
+    }
+
+    /// Whether it has data, and no PVC of a member.
+    pub fn is_unused(&self) -> bool {
+        self.keeper.is_some() || self.phase == "Released"
     }
 
     /// Whether its node affinity allows this node.

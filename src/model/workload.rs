@@ -148,6 +148,27 @@ impl Workload {
             .collect()
     }
 
+    /// Whether its pod template names this PVC.
+    pub fn has_plain_claim(&self, name: &str) -> bool {
+        self.plain_claims
+            .iter()
+            .any(|(_, claim)| claim.as_str() == name)
+    }
+
+    /// Whether each member has a PVC of its own for this volume of the pod template.
+    pub fn has_claim_for(&self, volume: &str) -> bool {
+        let claims = self.claims_of(&self.pod_name(self.first_ordinal));
+        claims.iter().any(|(name, _)| *name == volume)
+    }
+
+    /// The ordinal that a PVC belongs to, provided that it is a PVC of this StatefulSet.
+    pub fn ordinal_of_claim(&self, claim: &str) -> Option<u32> {
+        if self.has_plain_claim(claim) {
+            return Some(self.first_ordinal);
+        }
+        parse_ordinal(claim.rsplit_once('-')?.1)
+    }
+
     /// Describes the init containers that can write to a volume of a container: "clone writes to
     /// volume data".
     pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {

@@ -76,6 +76,9 @@ pub enum SetHas {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PodIs {
+    /// Neither terminating nor deleted.
+    Kept,
+    /// Gone, or held and ended.
     Deleted,
     /// Deleted, for a plan that needs the confirmation of the kubelet: it fails once the node is
     /// not ready.
@@ -87,10 +90,7 @@ pub enum PodIs {
     /// Replaced by a pod that is ready with the same PVCs.
     Replaced,
     /// With this value of a label; `None` if it must not have the label.
-    Labelled {
-        key: String,
-        value: Option<String>,
-    },
+    Labelled { key: String, value: Option<String> },
     /// Replaced by a pod that is ready on another node, with its volumes attached there.
     Reattached {
         from: ObjectRef,
@@ -112,11 +112,15 @@ pub enum HelperIs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum MemberIs {
-    /// No longer on a node, or terminating there unless it must have `stopped`.
-    Evicted { node: NodeName, stopped: bool },
+    /// No longer on a node, or terminating there .
+    Evicted { node: NodeName },
     /// Without a scheduled pod, except the one that was terminating.
     NotScheduled { terminating: Option<ObjectRef> },
-    /// Unable to start: all these volumes are fenced.
+    /// With the pod that was held. No later pod has the finalizer.
+    Held,
+    /// Held, and its pod has ended.
+    HeldDown,
+    /// Unable to start: all these volumes are fenced, or without any, its pod.
     Fenced(Vec<BoundVolume>),
     /// Scheduled with new volumes: from now on it may write to them.
     ScheduledOn {
@@ -133,6 +137,8 @@ pub enum MemberIs {
     /// Not known to be unable to start, as with a crash loop. It ends a wait that could only time
     /// out.
     NotFailing,
+    /// Not removed by a scale-down.
+    InRange,
     /// With a ready pod.
     Ready,
     /// A new member of the cluster of the others that has caught up.
@@ -161,8 +167,6 @@ pub enum VolumeIs {
     Kept,
     /// Usable on a ready node.
     Reachable,
-    /// No longer released: an undo has reserved it for its PVC.
-    ReservedAgain,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

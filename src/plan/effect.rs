@@ -149,14 +149,24 @@ pub enum Effect {
         /// Whether to cordon it.
         cordoned: bool,
     },
+    /// Keeps a member from starting again once its pod has stopped. See
+    /// [`HOLD_FINALIZER`](crate::model::HOLD_FINALIZER).
+    Hold { member: PodName },
+    /// Ends the hold of a member, if it has one.
+    Release {
+        member: PodName,
+        /// Whether it is done only once the next pod is on a node that can use its volumes.
+        awaits_node: bool,
+    },
     /// Takes its volumes from a member, so that no new pod of it can start, or returns them. See
     /// [`FENCE_LABEL`](crate::model::FENCE_LABEL).
     Fence {
         member: PodName,
+        /// Without any, the fence is a finalizer on its pod.
         volumes: Vec<BoundVolume>,
         fenced: bool,
     },
-    /// Gives a fenced member other fenced volumes.
+    /// Gives a held or fenced member the volumes of another one. A `Release` must follow.
     Rebind(Box<Rebinding>),
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint,
     /// Kubernetes force-deletes the pods there and detaches their volumes without its kubelet.
@@ -194,9 +204,6 @@ pub enum Effect {
         helper: String,
         /// The member whose volumes it mounts.
         member: PodName,
-        /// Its fenced volumes, whose temporary PVCs are deleted as well.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        fenced: Vec<BoundVolume>,
     },
 }
 
@@ -233,7 +240,7 @@ pub struct ReboundClaim {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HelperVolumes {
-    /// The volumes of a fenced member, through temporary PVCs.
+    /// The volumes of a fenced member, through their keepers. Without any, through its own PVCs.
     Fenced(Vec<BoundVolume>),
     /// The new volumes of a rebuild.
     Replacements,
@@ -401,6 +408,20 @@ impl std::fmt::Display for Effect {
             } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
+            Self::Hold { member } => write!(f, "hold {member}: keep it down once it stops"),
+            Self::Release { member, .. } => write!(f, "release {member}: let it start"),
+            Self::Fence {
+                member,
+                volumes,
+                fenced: true,
+            } if volumes.is_empty() => write!(f, "fence {member}: keep its pod with a finalizer"),
+            Self::Fence {
+                member,
+                volumes,
+                fenced: false,
+            } if volumes.is_empty() => {
+                write!(f, "unfence {member}: remove the finalizer from its pod")
+            }
             Self::Fence {
                 member,
                 fenced: true,
@@ -412,8 +433,16 @@ impl std::fmt::Display for Effect {
                 ..
             } => write!(f, "unfence {member}: bind its volumes again"),
             Self::Rebind(rebinding) => match rebinding.as_ref() {
+                Rebinding {
+                    member,
+                    source,
+                    fenced: true,
+                    ..
+                } if member == source => {
+                    write!(f, "fence {member} with its own volumes, and stop it")
+                }
                 Rebinding { member, source, .. } if member == source => {
-                    write!(f, "start {member} with its own volumes again")
+                    write!(f, "give {member} its own volumes again")
                 }
                 Rebinding {
                     member,
@@ -421,13 +450,10 @@ impl std::fmt::Display for Effect {
                     fenced: true,
                     ..
                 } => {
-                    write!(
-                        f,
-                        "give {member} the old volumes of {source}, and keep it fenced"
-                    )
+                    write!(f, "give {member} the volumes of {source}, and fence it")
                 }
                 Rebinding { member, source, .. } => {
-                    write!(f, "start {member} with the old volumes of {source}")
+                    write!(f, "give {member} the volumes of {source}")
                 }
             },
             Self::DeletePod {
@@ -438,9 +464,7 @@ impl std::fmt::Display for Effect {
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
             Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
-            Self::DeleteHelperPod { fenced, .. } if fenced.is_empty() => {
-                write!(f, "delete the helper pod")
-            }
+
             Self::DeleteHelperPod { member, .. } => {
                 write!(f, "make sure no helper pod uses the volumes of {member}")
             }
@@ -474,6 +498,27 @@ impl Effect {
     /// Whether it may be interrupted while it runs, and started again later.
     pub fn is_interruptible(&self) -> bool {
         matches!(self, Self::Relocate { stage, .. } if stage.is_interruptible())
+    }
+
+    /// Whether it ends the hold or the reservation of a node that an earlier effect has begun.
+    pub(super) fn ends(&self, earlier: &Self) -> bool {
+        let starts = matches!(
+            self,
+            Self::Release { .. }
+                | Self::Relocate {
+                    stage: Stage::Swap,
+                    ..
+                }
+        );
+        let is_temporary = matches!(
+            earlier,
+            Self::Hold { .. }
+                | Self::Relocate {
+                    stage: Stage::Reserve,
+                    ..
+                }
+        );
+        starts && is_temporary && self.members() == earlier.members()
     }
 
     /// The commands that it runs, each with the name of its pod.
@@ -538,7 +583,9 @@ impl Effect {
             Self::Label { pod, .. } | Self::DeletePod { pod, .. } | Self::Evict { pod } => {
                 vec![&pod.name]
             }
-            Self::Fence { member, .. }
+            Self::Hold { member }
+            | Self::Release { member, .. }
+            | Self::Fence { member, .. }
             | Self::OutOfService { member, .. }
             | Self::DeleteHelperPod { member, .. } => {
                 vec![member.as_str()]
@@ -619,20 +666,35 @@ impl Effect {
                 verbs
                     .into_iter()
                     .map(|verb| Permission::new(verb, "", "persistentvolumes"))
+                    .chain([Permission::new("delete", "", "persistentvolumeclaims")])
                     .collect()
             }
-            Self::Fence { .. } => storage_permissions(&["get", "patch"]),
-            Self::Rebind(_) => storage_permissions(&["get", "patch", "create", "delete"]),
+            Self::Hold { .. }
+            | Self::Release {
+                awaits_node: false, ..
+            } => pod_permissions(&["get", "patch"]),
+            Self::Release { .. } => pod_permissions(&["get", "patch", "delete"]),
+            Self::Fence { volumes, .. } if volumes.is_empty() => {
+                pod_permissions(&["get", "patch", "delete"])
+            }
+            Self::Fence { .. } => {
+                storage_permissions(&["get", "list", "patch", "create", "delete"])
+            }
+            Self::Rebind(_) => [
+                storage_permissions(&["get", "list", "patch", "create", "delete"]),
+                pod_permissions(&["get", "list", "patch", "delete"]),
+                vec![Permission::new("get", "apps", "statefulsets")],
+            ]
+            .concat(),
             Self::Cordon { .. } | Self::OutOfService { .. } => {
                 vec![
                     Permission::new("get", "", "nodes"),
                     Permission::new("patch", "", "nodes"),
                 ]
             }
-            Self::DeletePod { .. } => vec![
-                Permission::new("get", "", "pods"),
-                Permission::new("delete", "", "pods"),
-            ],
+            Self::DeletePod { .. } | Self::DeleteHelperPod { .. } => {
+                pod_permissions(&["get", "delete"])
+            }
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { .. } => Stage::permissions(),
             Self::Resize(effect) => effect.permissions(),
@@ -643,25 +705,17 @@ impl Effect {
             ],
             Self::Wait { .. } => Vec::new(),
             Self::RunHelperPod(helper) => helper.permissions(),
-            Self::DeleteHelperPod { fenced, .. } => {
-                let mut needed = vec![
-                    Permission::new("get", "", "pods"),
-                    Permission::new("delete", "", "pods"),
-                ];
-                if !fenced.is_empty() {
-                    needed.extend(storage_permissions(&["get", "delete"]));
-                }
-                needed
-            }
         }
     }
 }
 
 impl HelperPod {
     fn permissions(&self) -> Vec<Permission> {
-        let mut needed = match self.volumes {
-            HelperVolumes::Fenced(_) => storage_permissions(&["get", "create", "patch"]),
-            HelperVolumes::Replacements => Vec::new(),
+        let mut needed = match &self.volumes {
+            HelperVolumes::Fenced(volumes) if !volumes.is_empty() => {
+                storage_permissions(&["get", "create", "patch"])
+            }
+            HelperVolumes::Fenced(_) | HelperVolumes::Replacements => Vec::new(),
             HelperVolumes::First => vec![Permission::new("create", "", "persistentvolumeclaims")],
         };
         needed.extend([
@@ -684,5 +738,12 @@ fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
         .map(|verb| Permission::new(verb, "", "persistentvolumeclaims"));
     claims
         .chain(["get", "patch"].map(|verb| Permission::new(verb, "", "persistentvolumes")))
+        .collect()
+}
+
+fn pod_permissions(verbs: &[&'static str]) -> Vec<Permission> {
+    verbs
+        .iter()
+        .map(|verb| Permission::new(verb, "", "pods"))
         .collect()
 }

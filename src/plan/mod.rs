@@ -14,6 +14,7 @@ mod check;
 mod effect;
 mod event;
 mod operation;
+mod pause;
 mod permission;
 mod phase;
 mod reads;
@@ -29,9 +30,8 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::Accepted;
 use crate::model::{
-    Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName,
+    Accepted, Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName,
     deserialize_name,
 };
 use crate::phrase::Text;
@@ -45,7 +45,8 @@ pub use effect::{
 };
 pub use event::{Amount, Event};
 pub use operation::Operation;
-pub use permission::Permission;
+pub use pause::Paused;
+pub use permission::{Permission, ask_for_cluster_role, role_to_ask_for};
 pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
 pub use relocation::{
@@ -61,7 +62,7 @@ pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 
 /// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \

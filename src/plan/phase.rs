@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Plan, Step, Timeout, Undo};
+use super::{Check, Paused, Plan, Step, Timeout, Undo};
 use crate::model::{PodName, Rule};
 use crate::phrase::Text;
 
@@ -27,6 +27,9 @@ pub struct Phase {
     pub holds_after_resume: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
     pub outage: Option<Outage>,
+    /// Set in the first phase of an undo that must not be left halfway.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ends_pause: Option<Paused>,
     /// Whether the steps are checked in advance, journaled together, and sent without checks in
     /// between. Adjacent phases form one batch.
     #[serde(skip_serializing_if = "is_default")]
@@ -120,10 +123,10 @@ pub struct UndoRules {
     /// explains this to the user.
     #[serde(skip_serializing_if = "is_default")]
     pub barrier: Option<String>,
-    /// The step with which an undo begins after the point of no return of an exchange
+    /// The steps with which an undo begins after the point of no return of an exchange
     /// (`--volume old`).
     #[serde(skip_serializing_if = "is_default")]
-    pub way_back: Option<Box<Step>>,
+    pub way_back: Vec<Step>,
     /// A step for the end of the undo.
     #[serde(skip_serializing_if = "is_default")]
     pub finally: Option<Box<Step>>,

@@ -65,10 +65,9 @@ pub struct Relocation {
     /// others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub empty: bool,
-    /// Whether a gate pod keeps the member unscheduled while it is down. A taint is enough only if
-    /// both volumes are pinned to different nodes.
+    /// Whether the new volumes may be usable on other nodes than the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub gated: bool,
+    pub is_unpinned: bool,
     /// The PVCs of the members whose data replaces that of this member when it starts. If one is
     /// lost, the old volumes may have the only copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -79,10 +78,13 @@ pub struct Relocation {
     /// Whether the member is a former primary that was fenced before its rebuild.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_fenced: bool,
+    /// Whether the member is down already, so that a fence keeps it down instead of a hold.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_absent: bool,
 }
 
 impl RunId {
-    /// The key of the taints with which this run migrates a member.
+    /// The key of the taint with which this run reserves a node for a member.
     pub fn relocation_taint(&self) -> String {
         format!("{RELOCATION_TAINT}{self}")
     }
@@ -157,7 +159,7 @@ impl Relocation {
 
     /// The node on which the member must start; `None` if its new volumes may be usable on others.
     pub fn required_node(&self) -> Option<NodeName> {
-        if self.gated {
+        if self.is_unpinned {
             return None;
         }
         Some(NodeName(self.target.node.name.clone()))
@@ -209,11 +211,7 @@ pub enum Stage {
     Copy,
     /// Cordons the source node, unless another user or controller has done so.
     Cordon,
-    /// Taints the source node. The taint's key contains the run, so that ordinary tolerations do
-    /// not match it.
-    BlockNode,
-    /// Removes the taints of the run from both nodes.
-    UnblockNode,
+
     /// Uncordons the source node. If another user or controller has cordoned it, only until the
     /// member is scheduled there.
     AllowReturn,
@@ -222,14 +220,16 @@ pub enum Stage {
     /// Taints the target node, so that no other pod takes the place of the member, and deletes the
     /// pod and the PVCs that use the new volumes.
     Reserve,
-    /// Binds the PVCs to the new volumes, and lets the member be scheduled on the target node.
+    /// Removes that taint.
+    Unreserve,
+    /// Binds the PVCs to the new volumes, releases the member, and admits it to the target node.
     Swap,
     /// Binds the PVCs to the old volumes, unless they are bound to them already.
     SwapBack,
     /// Waits until the member is ready on its new volumes. Until then, all PVs keep the reclaim
     /// policy `Retain`.
     AwaitMember,
-    /// Sets the original reclaim policy on the new PVs. The old PVs are kept.
+    /// Sets the original reclaim policy on the new PVs. The old PVs are bound to their keepers.
     Finalize,
 }
 
@@ -269,22 +269,13 @@ impl Stage {
             Self::Discard => {
                 format!("delete the copy pods, and the new PV unless {member} has used it")
             }
-            Self::BlockNode if relocation.gated => {
-                format!("taint node/{source}, and create a pod that keeps {member} unscheduled")
-            }
-            Self::UnblockNode if relocation.gated => {
-                format!("remove the taints, and the pod that keeps {member} unscheduled")
-            }
             Self::Reserve if relocation.is_in_place() => format!("unmount the new {volume}"),
-            Self::AwaitMember if relocation.gated => format!("wait for {member} to be ready"),
-            Self::Finalize if relocation.gated => {
+            Self::AwaitMember if relocation.is_unpinned => format!("wait for {member} to be ready"),
+            Self::Finalize if relocation.is_unpinned => {
                 format!("keep the old {volume}, no longer in use")
             }
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
-            Self::BlockNode => {
-                format!("taint node/{source} so that {member} is not scheduled there")
-            }
-            Self::UnblockNode => format!("remove the taints from node/{source} and node/{target}"),
+            Self::Unreserve => format!("remove the taint from node/{target}"),
             Self::Cordon => format!("cordon node/{source}"),
             Self::AllowReturn => {
                 format!(
@@ -302,7 +293,9 @@ impl Stage {
             Self::Reserve => format!(
                 "taint node/{target} to reserve it for {member}, and unmount the new {volume}"
             ),
-            Self::Swap => format!("bind {names} to the new {volume} on {target}"),
+            Self::Swap => {
+                format!("bind {names} to the new {volume} on {target}, and start {member}")
+            }
             Self::SwapBack => format!("bind {names} to {old} on {source}, unless already bound"),
             Self::AwaitMember => format!("wait for {member} to be ready on {target}"),
             Self::Finalize => format!("keep the old {volume} on {source}, no longer in use"),

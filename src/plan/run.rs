@@ -259,6 +259,9 @@ impl Run {
     pub fn lasting_effects(&self) -> Vec<&Effect> {
         let mut effects: Vec<&Effect> = Vec::new();
         for (index, step) in self.plan.steps().enumerate() {
+            if self.progress(index) == Progress::Done {
+                effects.retain(|earlier| !step.effect.ends(earlier));
+            }
             let Undo::Reverse(reversal) = &step.undo else {
                 let is_fence = matches!(step.effect, Effect::Fence { fenced: true, .. });
                 if is_fence && self.progress(index) != Progress::Waiting {
@@ -293,6 +296,24 @@ impl Run {
     /// The primary that it has stopped or demoted, and that its undo makes writable again.
     pub fn restored_primary(&self) -> Option<&PodName> {
         self.undo_rules().find_map(|rules| rules.restores.as_ref())
+    }
+
+    /// The members that may have the data of a primary, if the run was abandoned.
+    pub fn abandoned_primaries(&self) -> Vec<&PodName> {
+        if self.status() != RunStatus::Abandoned {
+            return Vec::new();
+        }
+        let Goal::Exchange {
+            primary, candidate, ..
+        } = &self.plan.goal
+        else {
+            return Vec::from_iter(self.restored_primary());
+        };
+        if self.has_started_point_of_no_return() {
+            vec![primary, candidate]
+        } else {
+            vec![primary]
+        }
     }
 
     /// Whether an undo would violate a rule.

@@ -336,7 +336,7 @@ fn check_departure(
         .into_iter()
         .find_map(|kind| situation.snapshot.gap(kind))
     {
-        return vec![Rule::NotRead.unknown(gap.to_string())];
+        return vec![super::access::not_read(gap)];
     }
 
     let node = &request.node;

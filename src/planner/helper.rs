@@ -4,9 +4,7 @@ use super::Situation;
 use super::promote::member_server;
 use crate::engine::{HelperTask, Rebuild, RebuildRequest};
 use crate::model::{ContainerName, NodeName, PodName, helper_pod_name};
-use crate::plan::{
-    BoundVolume, Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo,
-};
+use crate::plan::{Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo};
 
 /// The timeout for the pod to stop.
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -46,7 +44,7 @@ pub(super) fn steps(
         ..
     } = work.clone();
     let name = helper_pod_name(member);
-    let delete = delete_step(member, volumes.fenced());
+    let delete = delete_step(member);
     let undo = match volumes {
         HelperVolumes::Fenced(_) => Undo::Impossible { why: why.into() },
         HelperVolumes::Replacements | HelperVolumes::First => Undo::by(
@@ -85,7 +83,7 @@ pub(super) fn steps(
     ]
 }
 
-pub(super) fn delete_step(member: &PodName, fenced: &[BoundVolume]) -> Step {
+pub(super) fn delete_step(member: &PodName) -> Step {
     let helper = helper_pod_name(member);
     let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
     let undo = Undo::NotNeeded {
@@ -94,7 +92,6 @@ pub(super) fn delete_step(member: &PodName, fenced: &[BoundVolume]) -> Step {
     let effect = Effect::DeleteHelperPod {
         helper,
         member: member.clone(),
-        fenced: fenced.to_vec(),
     };
     Step {
         ensures,

@@ -17,10 +17,12 @@
 //! Run      -> undo         the plan that reverts a run
 //! ```
 
+mod access;
 mod checks;
 pub mod drain;
 mod gitops;
 mod helper;
+mod hold;
 
 mod migrate;
 mod objections;
@@ -38,11 +40,13 @@ mod undo;
 mod verified;
 
 pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
+pub use hold::why_pod_must_be_replaced;
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
     migration_state,
 };
 pub use pooler::holds_clients;
+pub use promote::checks::check_failover_permitted;
 pub use promote::{
     Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss, no_replica,
     promote, promoted_set,

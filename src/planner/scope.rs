@@ -43,11 +43,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
         .phases
         .iter()
         .filter_map(|phase| phase.undo.finally.as_deref());
-    let additions = additions.chain(
-        plan.phases
-            .iter()
-            .filter_map(|phase| phase.undo.way_back.as_deref()),
-    );
+    let additions = additions.chain(plan.phases.iter().flat_map(|phase| &phase.undo.way_back));
     plan.steps()
         .chain(&reversals)
         .chain(additions)
@@ -118,18 +114,18 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         }
         Effect::Fence {
             member, volumes, ..
-        } => are_of_member(volumes, member),
+        } => are_of_member(plan, volumes, member),
         Effect::Rebind(rebinding) => {
             is_member(rebinding.source.as_str())
                 && rebinding
                     .claims
                     .iter()
-                    .all(|claim| claim.name.ends_with(&format!("-{}", rebinding.member)))
+                    .all(|claim| may_be_of_member(plan, &claim.name, &rebinding.member))
         }
         Effect::Relocate { relocation, .. } => is_valid_relocation(plan, relocation),
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
-                && are_of_member(helper.volumes.fenced(), &helper.member)
+                && are_of_member(plan, helper.volumes.fenced(), &helper.member)
                 && helper
                     .input
                     .iter()
@@ -142,11 +138,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::PipeToNewPod {
             from, operation, ..
         } => engines::is_pipe(&from.operation, operation),
-        Effect::DeleteHelperPod {
-            helper,
-            member,
-            fenced,
-        } => *helper == helper_pod_name(member) && are_of_member(fenced, member),
+        Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
         Effect::Resize(_)
         | Effect::SnapshotClaims { .. }
         | Effect::SetReplicas { .. }
@@ -158,6 +150,8 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         | Effect::Cordon { .. }
         | Effect::OutOfService { .. }
         | Effect::Evict { .. }
+        | Effect::Hold { .. }
+        | Effect::Release { .. }
         | Effect::Wait { .. } => true,
     };
     require(
@@ -166,10 +160,22 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
     )
 }
 
-fn are_of_member(volumes: &[BoundVolume], member: &PodName) -> bool {
+fn are_of_member(plan: &Plan, volumes: &[BoundVolume], member: &PodName) -> bool {
     volumes
         .iter()
-        .all(|volume| volume.claim.name.ends_with(&format!("-{member}")))
+        .all(|volume| may_be_of_member(plan, &volume.claim.name, member))
+}
+
+/// Whether a PVC is not named after another member. A plain PVC can have any other name, which
+/// [`out_of_scope`] compares with the StatefulSets.
+fn may_be_of_member(plan: &Plan, claim: &str, member: &PodName) -> bool {
+    let is_of_any_member = claim.rsplit_once('-').is_some_and(|(stem, ordinal)| {
+        parse_ordinal(ordinal).is_some()
+            && plan
+                .statefulsets()
+                .any(|set| stem.ends_with(&format!("-{}", set.name)))
+    });
+    is_name(claim) && (claim.ends_with(&format!("-{member}")) || !is_of_any_member)
 }
 
 fn is_valid_relocation(
@@ -186,15 +192,7 @@ fn is_valid_relocation(
         .iter()
         .all(|node| node.architecture.is_empty() || is_name(&node.architecture))
         && claims.iter().all(|relocated| {
-            // The name of a plain PVC says nothing: `out_of_scope` compares it with the
-            // StatefulSet.
-            let is_plain = plan.claims.contains(&relocated.claim)
-                && plan
-                    .claims
-                    .iter()
-                    .all(|claim| !claim.name.ends_with(&format!("-{member}")));
-            (is_plain || relocated.claim.name == format!("{}-{member}", relocated.template))
-                && is_name(&relocated.template)
+            may_be_of_member(plan, &relocated.claim.name, member) && is_name(&relocated.template)
         })
 }
 
@@ -321,10 +319,7 @@ impl Scope<'_> {
             }
             Effect::DeleteVolume { volume, .. } => found.extend(self.foreign_volume(volume, None)),
             // The effects themselves make sure that each PV is that of its PVC.
-            Effect::Fence { volumes, .. }
-            | Effect::DeleteHelperPod {
-                fenced: volumes, ..
-            } => {
+            Effect::Fence { volumes, .. } => {
                 found.extend(
                     volumes
                         .iter()
@@ -402,17 +397,17 @@ impl Scope<'_> {
 
     fn is_own_claim(&self, name: &str) -> bool {
         let member = |template: &str| name.strip_prefix(template)?.strip_prefix('-');
-        let first = self
-            .workload
-            .claims_of(&self.workload.pod_name(self.workload.first_ordinal));
-        first.iter().any(|(_, claim)| claim == name)
-            || self.snapshot.database_of(self.workload).iter().any(|set| {
-                set.claim_templates.iter().any(|template| {
+        self.snapshot.database_of(self.workload).iter().any(|set| {
+            let first = self
+                .snapshot
+                .own_claims(set, &set.pod_name(set.first_ordinal));
+            first.iter().any(|(_, claim)| claim == name)
+                || set.claim_templates.iter().any(|template| {
                     member(&template.name)
                         .and_then(|pod| set.ordinal_of(pod))
                         .is_some()
                 })
-            })
+        })
     }
 
     fn foreign_claim(&self, claim: &ObjectRef) -> Option<String> {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::analyze::facts::route::Routes;
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
-use crate::analyze::{Analysis, Criteria};
+use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
@@ -430,9 +430,49 @@ impl<'a> Situation<'a> {
 
     /// Whether a member cannot start, because it may be a former primary.
     pub(super) fn is_fenced(&self, member: &PodName) -> bool {
-        self.snapshot
-            .volumes_of(self.set_of(member.as_str()), member)
-            .any(|(_, volume)| volume.is_fenced())
+        self.has_fenced_pod(member) || self.has_fenced_volumes(member)
+    }
+
+    /// Whether the pod of a member has the finalizer of a fence.
+    pub(super) fn has_fenced_pod(&self, member: &PodName) -> bool {
+        self.pod(member).is_some_and(Pod::is_fenced)
+    }
+
+    /// Since when no member uses a volume. A PV that went straight to its keeper has not changed
+    /// its phase.
+    pub(super) fn unused_since(&self, volume: &Volume) -> Option<Timestamp> {
+        let keeper = self.snapshot.claims.iter().find(|claim| {
+            claim.meta.namespace == *self.namespace() && Some(claim.name()) == volume.keeper
+        });
+        volume
+            .phase_since
+            .max(keeper.and_then(|claim| claim.meta.created))
+    }
+
+    /// Whether a finalizer keeps a member down: its fence, or the hold of an abandoned run.
+    pub(super) fn is_kept_down_by_pod(&self, member: &PodName) -> bool {
+        self.has_fenced_pod(member) || self.pod(member).is_some_and(Pod::blocks_successor)
+    }
+
+    /// Whether its volumes were taken from a member.
+    pub(super) fn has_fenced_volumes(&self, member: &PodName) -> bool {
+        let mut volumes = self
+            .snapshot
+            .volumes_of(self.set_of(member.as_str()), member);
+        volumes.any(|(_, volume)| volume.is_fenced())
+            || self.fenced_claim_without_volume(member).is_some()
+    }
+
+    /// A fenced PVC of a member whose PV was not read, or was deleted.
+    pub(super) fn fenced_claim_without_volume(&self, member: &PodName) -> Option<&'a Claim> {
+        let set = self.set_of(member.as_str());
+        let names = set.claims_of(member);
+        self.snapshot.claims.iter().find(|claim| {
+            claim.is_fenced
+                && claim.meta.namespace == set.meta.namespace
+                && names.iter().any(|(_, name)| *name == claim.meta.name)
+                && self.snapshot.volume_of(set, &claim.meta.name).is_none()
+        })
     }
 
     /// The PVCs of a member that have a PV.
@@ -456,8 +496,14 @@ impl<'a> Situation<'a> {
     /// Whether pods may still run on a node that cannot stop them. One that is deleted or out of
     /// service was declared to be off.
     pub(super) fn is_silent(&self, node: &NodeName) -> bool {
-        self.node(node)
-            .is_some_and(|node| !node.is_ready() && !node.is_out_of_service())
+        if let Some(node) = self.node(node) {
+            return !node.is_ready() && !node.is_out_of_service();
+        }
+        self.snapshot.pods.iter().any(|pod| {
+            pod.node.as_ref() == Some(node)
+                && self.owns_pod(pod)
+                && is_kubelet_silent(self.snapshot, pod)
+        })
     }
 
     /// A node that is down or deleted, and to which a volume is still attached. Kubernetes detaches

@@ -61,7 +61,8 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         } else {
             when
         };
-        reversed.requires = undo_preconditions(step, when);
+        reversed.requires = undo_preconditions(step);
+        reversed.requires.extend(still_replicating(run, index));
         reversed.requires.extend(claims_kept(run, step));
         reversed.requires.extend(guards());
         reversed.timeout = step.timeout.max(MIN_STEP_TIMEOUT);
@@ -118,7 +119,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
 }
 
 /// The pod of the candidate, if an exchange has stopped during the promotion of its data. An
-/// [`undo`] needs that pod to cancel the promotion, and a new one cannot start while it is fenced.
+/// [`undo`] needs that pod to cancel the promotion, and a new one cannot start while it is held.
 /// Without it there is still the [`way_back`], which loses nothing at this point.
 pub fn promoting_pod(run: &Run) -> Option<&ObjectRef> {
     let candidate = WayBack::of(&run.plan)?.candidate;
@@ -141,8 +142,8 @@ fn deleted_pod<'s>(step: &'s Step, member: &PodName) -> Option<&'s ObjectRef> {
 
 /// The parts of an exchange of volumes that its undo needs after the point of no return.
 struct WayBack<'p> {
-    /// The step that returns its own volumes to the primary.
-    rebind: &'p Step,
+    /// The steps that start the primary with its own volumes.
+    steps: &'p [Step],
     /// The member that gets those volumes otherwise.
     candidate: &'p PodName,
     /// The number of the step in which the candidate gets them.
@@ -151,13 +152,14 @@ struct WayBack<'p> {
 
 impl<'p> WayBack<'p> {
     fn of(plan: &'p Plan) -> Option<Self> {
-        let rebind = plan
+        let steps = plan
             .phases
             .iter()
-            .find_map(|phase| phase.undo.way_back.as_deref())?;
+            .map(|phase| &phase.undo.way_back)
+            .find(|steps| !steps.is_empty())?;
         let (closed_by, rebinding) = plan.rebindings().last()?;
         Some(Self {
-            rebind,
+            steps,
             candidate: &rebinding.member,
             closed_by,
         })
@@ -168,7 +170,7 @@ impl<'p> WayBack<'p> {
 /// have been promoted, and stays fenced.
 pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
     let WayBack {
-        rebind,
+        steps,
         candidate,
         closed_by,
     } = WayBack::of(&run.plan)?;
@@ -176,17 +178,26 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         return None;
     }
 
-    // Stop the candidate, and start the primary with its own volumes.
-    let mut steps = Vec::new();
-    for step in run.plan.steps() {
-        if deleted_pod(step, candidate).is_some() {
-            steps.push(Step {
-                requires: Vec::new(),
-                ..step.clone()
-            });
-        }
+    let empty = Plan {
+        made_at: now,
+        ..run.plan.sibling(
+            id,
+            Goal::Undo {
+                of: run.plan.id.clone(),
+            },
+        )
+    };
+
+    // The candidate of a failover has the only data that works, and the failed primary stays
+    // fenced.
+    if run.plan.goal.is_failover() && run.irreversible_reason().is_none() {
+        let notes = vec![text!("once {candidate} runs again, start a new failover")];
+        return Some(
+            Plan { notes, ..empty }.with_phases([Phase::of([super::hold::release(candidate)])]),
+        );
     }
-    steps.push(rebind.clone());
+
+    let mut steps = steps.to_vec();
 
     // Revert the preparations of all members but the candidate.
     let preparations: Vec<&Step> = run
@@ -195,17 +206,17 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         .take(run.plan.point_of_no_return()?)
         .collect();
     for step in preparations.into_iter().rev() {
-        let is_fence = matches!(step.effect, Effect::Fence { .. });
+        let keeps_down = matches!(step.effect, Effect::Fence { .. } | Effect::Hold { .. });
         let changes_candidate = step.effect.members().last() == Some(&candidate.as_str());
-        if !is_fence
+        if !keeps_down
             && !changes_candidate
             && let Some(reversed) = step.reversed()
         {
-            steps.push(Step {
-                timeout: MIN_STEP_TIMEOUT,
-                ..reversed
-            });
+            steps.push(reversed);
         }
+    }
+    for step in &mut steps {
+        step.timeout = step.timeout.max(MIN_STEP_TIMEOUT);
     }
 
     let rebuild = kubectl(
@@ -216,20 +227,7 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         "{candidate} stays fenced, and its volume is kept; afterwards run {}",
         rebuild
     )];
-    let plan = run.plan.sibling(
-        id,
-        Goal::Undo {
-            of: run.plan.id.clone(),
-        },
-    );
-    Some(
-        Plan {
-            made_at: now,
-            notes,
-            ..plan
-        }
-        .with_phases([Phase::of(steps)]),
-    )
+    Some(Plan { notes, ..empty }.with_phases([Phase::of(steps)]))
 }
 
 /// The steps of a run with their numbers and rules, in the order in which they are undone.
@@ -267,10 +265,9 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
             .filter_map(|run| Some((run, run.plan.stage(Stage::Swap)?)))
     };
     let is_retained = |old: &RelocatedClaim| {
-        snapshot
-            .volumes
-            .iter()
-            .any(|volume| volume.meta.uid == old.volume.uid && volume.phase != "Bound")
+        snapshot.volumes.iter().any(|volume| {
+            volume.meta.uid == old.volume.uid && (volume.is_unused() || volume.phase != "Bound")
+        })
     };
     // A migration replaces a PVC, but keeps its data.
     let is_relocated = |source: &ObjectRef| {
@@ -301,7 +298,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
 }
 
 /// The preconditions of the step that reverts `step`.
-fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
+fn undo_preconditions(step: &Step) -> Vec<Check> {
     let mut checks = Vec::new();
 
     // No other user has scaled the StatefulSet.
@@ -328,10 +325,6 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
             .filter(|check| also_guards_undo(check))
             .cloned(),
     );
-    // A rebuilt member that still replicates has no data of its own.
-    if when == When::Always {
-        checks.extend(still_replicating(step));
-    }
     checks
 }
 
@@ -369,38 +362,28 @@ fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
     Some(Check::ClaimsKept(claims))
 }
 
-/// The checks that a rebuilt member replicates. They are repeated before every attempt, so they
-/// must end when the undo has evicted it.
-fn still_replicating(step: &Step) -> Vec<Check> {
-    let Effect::Relocate { relocation, .. } = &step.effect else {
+/// The checks before the undo of step `index`, if that is the swap of a rebuild: a member that
+/// still replicates has no data of its own. They are repeated before every attempt, so they must
+/// end when the undo has evicted it.
+fn still_replicating(run: &Run, index: usize) -> Vec<Check> {
+    let Some((swap, relocation)) = run.plan.stage(Stage::Swap) else {
         return Vec::new();
     };
-    let until_evicted = |check: &Check| {
-        let check = Box::new(check.clone());
-        match relocation.required_node() {
-            Some(node) => Some(Check::Unless {
-                exception: Box::new(Check::Member(
-                    relocation.member.clone(),
-                    MemberIs::Evicted {
-                        node,
-                        stopped: false,
-                    },
-                )),
-                check,
-            }),
-            None => Some(Check::Unless {
-                exception: Box::new(Check::Volume(
-                    relocation.claims.first()?.volume.clone(),
-                    VolumeIs::ReservedAgain,
-                )),
-                check,
-            }),
-        }
+    // The next step waits until the member replicates.
+    let Some(wait) = run.plan.step(swap + 1) else {
+        return Vec::new();
     };
-    step.ensures
+    if index != swap || run.progress(swap + 1) != Progress::Done {
+        return Vec::new();
+    }
+    let until_evicted = |check: &Check| Check::Unless {
+        exception: Box::new(Check::Member(relocation.member.clone(), MemberIs::Held)),
+        check: Box::new(check.clone()),
+    };
+    wait.ensures
         .iter()
         .filter(|check| relocation.empty && matches!(check, Check::Engine(_)))
-        .filter_map(until_evicted)
+        .map(until_evicted)
         .collect()
 }
 

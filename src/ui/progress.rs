@@ -62,7 +62,10 @@ impl TermLike for Narrow {
     }
 
     fn flush(&self) -> io::Result<()> {
-        self.0.flush()
+        // After a hangup every write fails, and indicatif would panic in the middle of a run. The
+        // other methods only fill a buffer.
+        let _ = self.0.flush();
+        Ok(())
     }
 }
 

@@ -175,10 +175,11 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     let accepted = leaving()
         .flat_map(|member| &member.accepted)
         .chain(outline.plans().flat_map(|plan| &plan.accepted));
-    // If a node is down, all notes of a migration matter before it starts.
+    // If a node is down, all notes of a migration matter before it starts. So do those of an
+    // exchange, which may give a primary a smaller or slower volume.
     let risks = outline
         .plans()
-        .filter(|plan| !plan.confirmations.is_empty())
+        .filter(|plan| !plan.confirmations.is_empty() || matches!(plan.goal, Goal::Exchange { .. }))
         .flat_map(|plan| &plan.notes)
         .map(|note| note.render(flags));
     let unverified = outline

@@ -1,7 +1,7 @@
 //! Progress of an execution, as one line.
 
 use crate::phrase::{self, Flags};
-use crate::plan::{Event, Goal, Plan, When};
+use crate::plan::{Event, Goal, Plan};
 
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s (timeout 6m): pod/db-2 is
 /// terminating`. Only steps that were shown are `numbered`.
@@ -73,26 +73,5 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     } else {
         format!("{to} is the primary")
     };
-    (step == restoring_step(plan)?).then(|| format!("{result}: writes work again{outage}"))
-}
-
-/// The step of a failover with which writes resume; `None` for other plans.
-pub(super) fn restoring_step(plan: &Plan) -> Option<usize> {
-    if let Goal::Exchange { failover: true, .. } = plan.goal {
-        return Some(*plan.downtime()?.end());
-    }
-    let Goal::Promote {
-        from: Some(_),
-        failover: true,
-        ..
-    } = plan.goal
-    else {
-        return None;
-    };
-    let promotion = plan.point_of_no_return()?;
-    let routing = plan
-        .steps()
-        .skip(promotion + 1)
-        .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
-    Some(promotion + routing.count())
+    (step == plan.restoring_step()?).then(|| format!("{result}: writes work again{outage}"))
 }

@@ -175,6 +175,7 @@ impl AddFlags for Objection {
 impl AddFlags for MergedFinding {
     fn add_flags(&mut self, flags: &Flags) {
         let Self {
+            variant: _,
             why,
             next,
             options,
@@ -256,6 +257,7 @@ impl AddFlags for Phase {
             on_failure: _,
             on_interruption: _,
             must_be_watched: _,
+            ends_pause: _,
         } = self;
         steps.add_flags(flags);
         undo.add_flags(flags);

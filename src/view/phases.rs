@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use itertools::Itertools;
 
+use super::Screen;
 use super::paragraph::Paragraph;
 use super::style::{DIM, HEADLINE, PLAIN, WARNING};
-use super::{Screen, event};
 use crate::plan::{Effect, Goal, Plan, Stage, Step, Undo};
 
 /// Where a step is in relation to the outage, or else to the point of no return.
@@ -46,8 +46,9 @@ pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
 
 fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     // Writes have stopped before a failover starts.
-    let takeover =
-        event::restoring_step(plan).filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
+    let takeover = plan
+        .restoring_step()
+        .filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
     let core = takeover.map(|last| 0..=last).or_else(|| plan.outage());
     let core = core.or_else(|| plan.point_of_no_return().map(|step| step..=step));
     let part = |index| match &core {
@@ -258,7 +259,7 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
     );
     if let Some((data, clients)) = summary.split_once("; ").filter(|_| is_switchover) {
         vec![("data", data.to_owned()), ("clients", clients.to_owned())]
-    } else if let Some(step) = event::restoring_step(plan) {
+    } else if let Some(step) = plan.restoring_step() {
         vec![
             ("data", summary),
             (

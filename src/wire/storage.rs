@@ -108,9 +108,12 @@ impl From<Claim> for model::Claim {
             .annotations
             .get(model::POSITION_ANNOTATION)
             .cloned();
+        let is_fenced =
+            status.phase == "Lost" && metadata.annotations.contains_key(model::FENCE_LABEL);
         let meta: model::Meta = metadata.into();
         Self {
             position,
+            is_fenced,
             meta: model::Meta {
                 created: data_since.or(meta.created),
                 ..meta
@@ -181,11 +184,11 @@ struct VolumeSpec {
 #[serde(default, rename_all = "camelCase")]
 struct Source {
     #[prost(message, optional, tag = "3")]
-    host_path: Option<Ignored>,
+    host_path: Option<Directory>,
     #[prost(message, optional, tag = "5")]
-    nfs: Option<Ignored>,
+    nfs: Option<Nfs>,
     #[prost(message, optional, tag = "20")]
-    local: Option<Ignored>,
+    local: Option<Directory>,
     #[prost(message, optional, tag = "22")]
     csi: Option<Csi>,
 }
@@ -195,9 +198,41 @@ struct Source {
 struct Csi {
     #[prost(string, tag = "1")]
     driver: String,
+    #[prost(string, tag = "2")]
+    volume_handle: String,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Directory {
+    #[prost(string, tag = "1")]
+    path: String,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Nfs {
+    #[prost(string, tag = "1")]
+    server: String,
+    #[prost(string, tag = "2")]
+    path: String,
 }
 
 impl Source {
+    fn location(&self) -> String {
+        if let Some(csi) = &self.csi {
+            csi.volume_handle.clone()
+        } else if let Some(directory) = self.local.as_ref().or(self.host_path.as_ref()) {
+            directory.path.trim_end_matches('/').to_owned()
+        } else if let Some(nfs) = &self.nfs
+            && !nfs.path.is_empty()
+        {
+            format!("{}:{}", nfs.server, nfs.path.trim_end_matches('/'))
+        } else {
+            String::new()
+        }
+    }
+
     fn into_name(self) -> String {
         match self {
             Self { csi: Some(csi), .. } => csi.driver,
@@ -258,6 +293,7 @@ impl From<Volume> for model::Volume {
     fn from(raw: Volume) -> Self {
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
+        let source = spec.source.unwrap_or_default();
         let required = spec
             .node_affinity
             .and_then(|affinity| affinity.required)
@@ -271,16 +307,22 @@ impl From<Volume> for model::Volume {
             phase: status.phase,
             phase_since: status.last_phase_transition_time.and_then(Time::timestamp),
             message: status.message,
+            keeper: spec
+                .claim_ref
+                .as_ref()
+                .filter(|claim| model::kept_claim(&claim.name).is_some())
+                .map(|claim| claim.name.as_str().into()),
             claim: spec.claim_ref.map(|claim| model::ClaimReference {
                 namespace: claim.namespace.into(),
-                name: claim.name.into(),
+                name: model::kept_claim(&claim.name).unwrap_or(&claim.name).into(),
                 uid: claim.uid.into(),
             }),
             class: spec.storage_class_name,
             access_modes: convert_all(spec.access_modes),
             capacity_bytes: storage_bytes(&spec.capacity),
             reclaim_policy: spec.persistent_volume_reclaim_policy,
-            source: spec.source.unwrap_or_default().into_name(),
+            location: source.location(),
+            source: source.into_name(),
             node_terms: required.terms(),
         }
     }

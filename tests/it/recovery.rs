@@ -391,7 +391,13 @@ async fn sweep(
                 let is_expected = match results.last().unwrap() {
                     (Recovery::Resume, Ok(())) => summary == goal,
                     (Recovery::Undo, Ok(())) => {
-                        summary == initial_summary || incomplete_undo(command) == Some(&summary)
+                        // The undo of a swap announces that it retains the copy.
+                        let retains_copy = matches!(command, Command::Copy(_))
+                            && run.has_started_point_of_no_return()
+                            && summary == format!("{initial_summary}, retained PV");
+                        summary == initial_summary
+                            || retains_copy
+                            || incomplete_undo(command) == Some(&summary)
                     }
                     (_, Err(_)) => !run.is_unfinished() && summary == goal,
                 };

@@ -7,8 +7,8 @@ use http::{Request, Response};
 use http_body_util::BodyExt;
 use jiff::Timestamp;
 use kube::client::Body;
-use kubectl_stateful::cluster::{Cluster, RequestMode};
-use kubectl_stateful::execute::{LiveCluster, SendError};
+use kubectl_stateful::cluster::Cluster;
+use kubectl_stateful::execute::{ExecutionTarget, LiveCluster, SendError};
 use kubectl_stateful::plan::{Effect, FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 use serde_json::{Value, json};
 use tower_test::mock;
@@ -54,7 +54,6 @@ fn plan() -> Plan {
 #[expect(clippy::disallowed_types, reason = "the client under test")]
 async fn send(
     effect: Effect,
-    mode: RequestMode,
     reply: impl Fn(&str) -> (u16, Value) + Send + 'static,
 ) -> (Result<(), SendError>, Vec<RecordedRequest>) {
     let (service, mut handle) = mock::pair::<Request<Body>, Response<Body>>();
@@ -86,7 +85,7 @@ async fn send(
     );
     let plan = plan();
     let sent = LiveCluster::new(&cluster, &plan, || Timestamp::UNIX_EPOCH)
-        .send_with_mode(&effect, mode)
+        .send(&effect)
         .await;
     server.abort();
     let requests = log.lock().unwrap().clone();
@@ -118,27 +117,21 @@ fn failure(code: u16) -> (u16, Value) {
 
 #[tokio::test]
 async fn replicas_are_set_with_the_resource_version_that_was_read() {
-    let (sent, requests) = send(DOWN, RequestMode::Apply, |_| scale("u-1", 3)).await;
+    let (sent, requests) = send(DOWN, |_| scale("u-1", 3)).await;
     assert_eq!(sent, Ok(()));
     let patch = json!({"metadata": {"resourceVersion": "41"}, "spec": {"replicas": 2}});
     assert_eq!(requests[0].0, format!("GET {SCALE}"));
     let line = format!("PATCH {SCALE}?fieldManager=kubectl-stateful");
     assert_eq!(
         requests[1..],
-        [(
-            line.clone(),
-            "application/merge-patch+json".to_owned(),
-            patch
-        )]
+        [(line, "application/merge-patch+json".to_owned(), patch)]
     );
-    let (_, requests) = send(DOWN, RequestMode::DryRun, |_| scale("u-1", 3)).await;
-    assert_eq!(requests[1].0, format!("{line}&dryRun=All"));
 }
 
 #[tokio::test]
 async fn a_recreated_or_rescaled_statefulset_is_not_changed() {
     for (uid, replicas) in [("u-2", 3), ("u-1", 4), ("u-1", 2)] {
-        let (sent, requests) = send(DOWN, RequestMode::Apply, move |_| scale(uid, replicas)).await;
+        let (sent, requests) = send(DOWN, move |_| scale(uid, replicas)).await;
         assert!(
             matches!(sent, Err(SendError::Refused(_))),
             "{uid} {replicas}: {sent:?}"
@@ -164,7 +157,7 @@ async fn a_change_is_sent_once_for_every_response() {
                 failure(code)
             }
         };
-        let (sent, requests) = send(DOWN, RequestMode::Apply, reply).await;
+        let (sent, requests) = send(DOWN, reply).await;
         let as_expected = match &sent {
             Err(SendError::Refused(_)) => is_permanent,
             Err(SendError::OutcomeUnknown(_)) => !is_permanent,
@@ -194,7 +187,7 @@ async fn a_conflict_with_a_concurrent_change_can_be_retried() {
             (409, changed.clone())
         }
     };
-    let (sent, _) = send(DOWN, RequestMode::Apply, reply).await;
+    let (sent, _) = send(DOWN, reply).await;
     assert!(matches!(sent, Err(SendError::RetryLater(_))), "{sent:?}");
 }
 
@@ -207,7 +200,7 @@ async fn a_pvc_is_deleted_by_uid_and_may_not_exist() {
     let delete = || Effect::DeleteClaim {
         claim: claim.clone(),
     };
-    let (sent, requests) = send(delete(), RequestMode::Apply, |_| {
+    let (sent, requests) = send(delete(), |_| {
         (200, json!({"kind": "Status", "status": "Success"}))
     })
     .await;
@@ -217,15 +210,13 @@ async fn a_pvc_is_deleted_by_uid_and_may_not_exist() {
     assert_eq!(requests[0].0, path);
     assert_eq!(requests[0].2["preconditions"], json!({"uid": "c-1"}));
     assert_eq!(requests[0].2["dryRun"], json!([]));
-    let (sent, _) = send(delete(), RequestMode::Apply, |_| failure(404)).await;
+    let (sent, _) = send(delete(), |_| failure(404)).await;
     assert_eq!(sent, Ok(()), "already deleted");
-    let (sent, _) = send(delete(), RequestMode::Apply, |_| failure(409)).await;
+    let (sent, _) = send(delete(), |_| failure(409)).await;
     assert!(
         matches!(sent, Err(SendError::Refused(_))),
         "another PVC with that name: {sent:?}"
     );
-    let (_, requests) = send(delete(), RequestMode::DryRun, |_| failure(404)).await;
-    assert_eq!(requests[0].2["dryRun"], json!(["All"]));
 }
 
 const NODE: &str = "/api/v1/nodes/node-3";
@@ -279,19 +270,13 @@ async fn the_out_of_service_taint_is_added_and_removed_without_changing_other_ta
     let kind = "application/merge-patch+json".to_owned();
 
     let before = json!([down]);
-    let (sent, requests) = send(out_of_service(true), RequestMode::Apply, move |_| {
-        node("Unknown", &before)
-    })
-    .await;
+    let (sent, requests) = send(out_of_service(true), move |_| node("Unknown", &before)).await;
     assert_eq!(sent, Ok(()));
     let expected = patch(json!([down, off]), labels("shop".into(), "db-2".into()));
     assert_eq!(requests[1..], [(line.clone(), kind.clone(), expected)]);
 
     let before = json!([down, off]);
-    let (sent, requests) = send(out_of_service(false), RequestMode::Apply, move |_| {
-        node("True", &before)
-    })
-    .await;
+    let (sent, requests) = send(out_of_service(false), move |_| node("True", &before)).await;
     assert_eq!(sent, Ok(()));
     assert_eq!(
         requests[1..],
@@ -315,20 +300,14 @@ async fn a_node_that_is_ready_or_tainted_by_another_user_is_not_changed() {
         ),
     ];
     for (ready, taints, message) in cases {
-        let (sent, requests) = send(out_of_service(true), RequestMode::Apply, move |_| {
-            node(ready, &taints)
-        })
-        .await;
+        let (sent, requests) = send(out_of_service(true), move |_| node(ready, &taints)).await;
         assert!(
             matches!(&sent, Err(SendError::Refused(why)) if why.without_flags().contains(message)),
             "{message}: {sent:?}"
         );
         assert_eq!(requests.len(), 1, "{message}: no write");
     }
-    let (sent, requests) = send(out_of_service(false), RequestMode::Apply, |_| {
-        node("True", &json!([]))
-    })
-    .await;
+    let (sent, requests) = send(out_of_service(false), |_| node("True", &json!([]))).await;
     assert_eq!(
         (sent, requests.len()),
         (Ok(()), 1),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::support::{
     Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, eventually, field,
-    load_image, proves, short, workload,
+    load_image, proves, short, volume_state, workload,
 };
 
 /// A workload of the other tests as most people write it: without a Service for writes and without
@@ -64,7 +64,7 @@ fn mysql(version: &str) -> String {
 }
 
 /// The replicas are writable and have no binary log, and every start has another server ID.
-fn mariadb() -> String {
+pub(crate) fn mariadb() -> String {
     let changes = [
         (
             "then set -- --read-only; fi;",
@@ -81,7 +81,7 @@ fn mariadb() -> String {
 }
 
 /// The roles are options, and only the master writes an append-only file.
-fn redis(class: &str) -> String {
+pub(crate) fn redis(class: &str) -> String {
     let options = "`[ $HOSTNAME = redis-0 ] && echo --appendonly yes || echo --replicaof \
                    redis-0.redis 6379` --repl-timeout 8 --repl-ping-replica-period 1 \
                    --repl-diskless-sync-delay 0 --requirepass";
@@ -95,13 +95,13 @@ fn redis(class: &str) -> String {
     )
 }
 
-fn install(engine: Engine, test: &str, manifest: &str) -> Database {
+pub(crate) fn install(engine: Engine, test: &str, manifest: &str) -> Database {
     Database::install(engine.by_name(), test, |namespace| {
         namespace.apply(manifest);
     })
 }
 
-fn volume_of(db: &Database, ordinal: u32) -> String {
+pub(crate) fn volume_of(db: &Database, ordinal: u32) -> String {
     db.namespace.field(
         &format!("pvc/data-{}", db.pod(ordinal)),
         "{.spec.volumeName}",
@@ -110,7 +110,7 @@ fn volume_of(db: &Database, ordinal: u32) -> String {
 
 /// Proves that the first member is the primary, and that nothing differs from the manifest.
 #[track_caller]
-fn assert_settled(db: &Database, after: &str) {
+pub(crate) fn assert_settled(db: &Database, after: &str) {
     assert_eq!(db.assert_healthy(after), db.pod(0));
     let volumes: BTreeSet<String> = (0..3).map(|ordinal| volume_of(db, ordinal)).collect();
     for volume in &volumes {
@@ -143,7 +143,7 @@ fn assert_settled(db: &Database, after: &str) {
 }
 
 #[track_caller]
-fn exchange_with(db: &Database, ordinal: u32) {
+pub(crate) fn exchange_with(db: &Database, ordinal: u32) {
     let before = [0, ordinal].map(|ordinal| volume_of(db, ordinal));
     let done = db.run(&format!("promote SET --to {ordinal}"));
     assert_eq!([ordinal, 0].map(|ordinal| volume_of(db, ordinal)), before);
@@ -163,6 +163,13 @@ fn life_cycle(engine: Engine, manifest: &str) {
     assert_settled(&db, "a restart, and new pods");
 
     db.move_client_to(1);
+    fail_over(&db);
+}
+
+/// The node of the primary fails, and the commands that the screens print restore three members.
+/// The client must be on another node.
+pub(crate) fn fail_over(db: &Database) {
+    let failed = volume_of(db, 0);
     let node = db.node_to_fail();
     let dead = node.kill();
     node.until_down();
@@ -175,14 +182,10 @@ fn life_cycle(engine: Engine, manifest: &str) {
         "the failover has ended {took:.1?} after its confirmation"
     ));
     db.until_written(1);
+    assert_eq!(volume_state(&failed), "Bound Retain");
     db.rebuild_as_printed(&failover.stderr);
     drop(dead);
-    assert_settled(&db, "a failover");
-}
-
-#[test]
-fn the_first_member_of_postgresql_gets_the_volume_of_a_standby() {
-    exchange_with(&install(POSTGRES, "by-ordinal", &postgres("local-path")), 1);
+    assert_settled(db, "a failover");
 }
 
 #[test]
@@ -251,7 +254,7 @@ fn killed_at_every_step(engine: Engine, manifest: &str) {
     assert_eq!([1, 0].map(|ordinal| volume_of(&db, ordinal)), before);
     assert_settled(&db, "killed at every step");
 
-    for step in ["fence", "delete pod/"] {
+    for step in ["keep it down", "delete pod/"] {
         db.kill_at("promote SET --to 1", step);
         db.run("undo SET");
         assert_eq!([1, 0].map(|ordinal| volume_of(&db, ordinal)), before);
@@ -282,10 +285,14 @@ fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
     db.kill_at("promote SET --to 1", "delete pod/db-1");
     let cordoned = node.uncordoned_at_end();
     db.kubectl(&format!("cordon {}", node.name));
-    assert_eq!(db.try_run("resume SET --timeout 15s").code, 5);
     let refused = db.try_run("undo SET");
     assert!(
         refused.code == 4 && refused.stderr.contains("--volume old"),
+        "{refused:?}"
+    );
+    assert!(
+        refused.stderr.starts_with("error: writes are down")
+            && !refused.stderr.contains("--abandon"),
         "{refused:?}"
     );
     let undone = db.run("undo SET --volume old");
@@ -357,7 +364,7 @@ fn an_undo_needs_no_candidate_whose_pod_is_deleted_during_its_promotion() {
         }
         is_promotion
     });
-    db.kubectl("delete pod db-1");
+    db.namespace.stop_pod("db-1");
     let undo = db.run("undo db");
     db.until_written(1);
     db.rebuild_as_printed(&undo.stderr);
@@ -369,11 +376,14 @@ fn status_leads_out_of_an_exchange_that_was_abandoned_while_both_members_were_do
     let db = install(POSTGRES, "abandoned", &postgres("local-path"));
     db.kill_at("promote db --to 1", "delete pod/db-0");
     db.run("undo db --abandon");
-    db.kubectl("delete pod db-0 db-1 --ignore-not-found");
-    eventually("no fenced member", || {
-        match db.follow_suggestions(&["member-fenced"]) {
-            0 if !codes(&db.report()).contains(&"member-fenced") => Ok(()),
-            _ => Err(short(&db.report())),
+    db.namespace.stop_pod("db-0");
+    db.namespace.stop_pod("db-1");
+    eventually("no held member", || {
+        db.follow_suggestions(&["run-leftover", "member-fenced"]);
+        if db.namespace.has_held_pods() {
+            Err(short(&db.report()))
+        } else {
+            Ok(())
         }
     });
     db.wait_for_members();

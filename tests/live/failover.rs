@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::postgres::{Session, processes_of, start};
 use crate::promote::{Writer, service_target, wait_for_primary};
-use crate::support::{Namespace, Node, Running, eventually, print_screen, proves, row, run};
+use crate::support::{
+    Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, run, volume_state,
+};
 
 /// Stops processes of a pod with SIGSTOP: their connections stay open, but they do not respond.
 /// `is_one` gets the name and the command line of each.
@@ -225,6 +227,8 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let writer = Writer::begin(&namespace, "db-2");
+    let volume_watch = VolumeWatch::begin(&namespace);
+    let failed = namespace.volume_of("data-db-0");
     let dead = node.kill();
     node.until_down();
     namespace.until_found("db", "volume-node-not-ready");
@@ -266,6 +270,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     assert_eq!(service_target(&namespace), "db-1");
     writer.until_more();
     namespace.until_found("db", "member-fenced");
+    assert_eq!(volume_state(&failed), "Bound Retain");
     assert!(
         namespace
             .screen("db")
@@ -298,4 +303,8 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
         acknowledged.len()
     ));
     assert!(lost <= 3, "standbys were streaming: {lost} writes are lost");
+    assert_eq!(volume_state(&failed), "Bound Delete");
+    assert_eq!(namespace.claims().len(), 3);
+    assert!(!namespace.has_held_pods());
+    volume_watch.assert_never_at_risk();
 }

@@ -13,6 +13,7 @@
 mod support;
 
 mod citus;
+mod company;
 mod current;
 mod databases;
 mod drain;
@@ -37,11 +38,13 @@ mod mysql;
 mod mysql_failover;
 mod mysql_group;
 mod mysql_semi_sync;
+mod namespace_owner;
 mod nats;
 mod out_of_service;
 mod patroni;
 mod patroni_failover;
 mod permissions;
+mod plain_primary;
 mod pooler;
 mod postgres;
 mod promote;

@@ -144,9 +144,13 @@ fn listing(namespace: &Namespace, pod: &str) -> String {
 
 /// Proves that no temporary object of a migration remains.
 pub(crate) fn assert_no_leftovers(namespace: &Namespace, node: &str) {
-    let names = ["pod", "pvc"]
-        .map(|kind| namespace.field(kind, "{.items[*].metadata.name}"))
-        .join(" ");
+    assert!(!namespace.has_held_pods(), "a pod is still held");
+    let all = "{.items[*].metadata.name}";
+    let names = [
+        namespace.field("pod", all),
+        namespace.field_of_used_claims(all),
+    ]
+    .join(" ");
     assert!(
         !names.contains("kubectl-stateful"),
         "no copy pod or temporary PVC remains: {names}"
@@ -212,6 +216,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     let (before, others_before) = (listing(&namespace, "db-2"), uids(&namespace));
     let generation = namespace.field("statefulset/db", "{.metadata.generation}");
     let old_volume = namespace.volume_of("data-db-2");
+    let volume_watch = VolumeWatch::begin(&namespace);
     let writer = Writer::begin(&namespace, "db-1");
     let done = namespace.changes(&["migrate", "db-2", "--to", &target, "--yes"]);
     print_screen(&done.combined());
@@ -256,7 +261,8 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
         }
     });
     assert_no_leftovers(&namespace, &source.name);
-    assert_eq!(volume_state(&old_volume), "Released Retain");
+    assert_no_leftovers(&namespace, &target);
+    assert_eq!(volume_state(&old_volume), "Bound Retain");
     let new = volume_state(&namespace.volume_of("data-db-2"));
     assert_eq!(
         new, "Bound Delete",
@@ -279,6 +285,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     assert!(removed.stdout.contains("cleanup done"), "{removed:?}");
     let gone = volume_state(&old_volume);
     assert_eq!(gone, "", "the old volume is deleted");
+    assert_eq!(namespace.claims().len(), 3, "and the PVC that kept it");
     assert_eq!(
         namespace
             .sql("db-2", "SELECT count(*) > 0 FROM written")
@@ -289,6 +296,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
 
     source.uncordon();
     the_node_of_the_primary_is_emptied(&namespace);
+    volume_watch.assert_never_at_risk();
 }
 
 /// Migrates all members on the node of the primary, after a switchover.
@@ -390,17 +398,13 @@ fn slow_copies_and_lost_copy_pods_are_handled(namespace: &Namespace) {
          deletes the copy",
     );
 
-    // The last changes are copied only when the pod is gone, so they cannot be copied before the
-    // copy pod is deleted.
-    namespace.patch(
-        "pod/db-2",
-        r#"{"metadata":{"finalizers":["example.com/hold"]}}"#,
-    );
     let moving = Running::begin_until(
         namespace,
         &["migrate", "db-2", "--to", &target, "--yes"],
-        "/12 evict pod/db-2",
+        "evict pod/db-2: done",
     );
+    // The last changes must not be copied before the copy pod is deleted.
+    moving.signal("-STOP");
     namespace
         .kubectl(&[
             "delete",
@@ -409,7 +413,7 @@ fn slow_copies_and_lost_copy_pods_are_handled(namespace: &Namespace) {
             "--grace-period=1",
         ])
         .ok();
-    namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":null}}"#);
+    moving.signal("-CONT");
     let ended = moving.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     assert_eq!(node_of(&namespace.until_ready("db", 3), "db-2"), target);

@@ -3,9 +3,7 @@
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{
-    Namespace, Node, Running, VolumeWatch, eventually, proves, run, volume_state,
-};
+use crate::support::{Namespace, Node, VolumeWatch, field, proves, run, volume_state};
 
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not
 /// ready on the node that another file names.
@@ -102,55 +100,38 @@ fn faults_at_the_end_of_a_migration_lose_no_data() {
 /// Row 35: one of two PVCs cannot be rebound.
 fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     let before = of.volumes();
-    let set_finalizers = |by: &str| {
-        let patch =
-            format!(r#"{{"metadata": {{"finalizers": ["kubernetes.io/pvc-protection"{by}]}}}}"#);
-        of.namespace.patch("pvc/logs-web-0", &patch);
-    };
-    set_finalizers(r#", "example.com/held""#);
-    let begun = of.begin(
-        "the old pvc/logs-web-0 is terminating",
-        &["--allow", "downtime"],
-    );
-    begun.signal("-INT");
-    assert_ne!(begun.end().code, 0);
-    eventually("the other PVC has its new volume", || {
-        let volume = of
-            .namespace
-            .try_field("pvc/data-web-0", "{.spec.volumeName}")
-            .unwrap_or_default();
-        if volume == before[0] {
-            Err(volume)
-        } else {
-            Ok(())
-        }
-    });
-    assert_eq!(
-        of.current_node(),
-        "",
-        "with volumes on two nodes, the pod cannot be scheduled"
-    );
-    let mut back = Running::begin(of.namespace, &["undo", "web", "--yes", "--take-over"]);
-    back.wait_for_output("the old pvc/logs-web-0 is terminating");
+    let begun = of.begin_until_blocked_by("pvc/logs-web-0");
+    begun.signal("-KILL");
+    begun.end();
+    assert_eq!(of.volumes(), before);
+    assert!(of.namespace.is_held_down("web-0"));
     of.namespace
-        .patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
-    let ended = back.end();
-    assert_eq!(ended.code, 0, "{ended:?}");
+        .changes(&["undo", "web", "--yes", "--take-over"]);
+    of.namespace.patch(
+        "pvc/logs-web-0",
+        r#"{"metadata": {"finalizers": ["kubernetes.io/pvc-protection"]}}"#,
+    );
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
     of.namespace
         .changes(&["cleanup", "web-0", "--yes", "--allow", "data-loss"]);
     proves(
-        "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both \
-         old volumes again",
+        "35: while one of two PVCs cannot be replaced, neither is; undo gives it both old volumes \
+         again",
     );
 }
 
-/// Rows 19 and 22: the pod is force-deleted while its server still runs.
+/// Rows 19 and 22: the pod is force-deleted while its server still runs, and a process on its node
+/// writes to the volume.
 fn the_pod_is_force_deleted(of: &Move<'_>) {
     of.exec("touch /data/lingers");
     let begun = of.begin("pod/web-0 is terminating", &[]);
-    of.kubectl(&["delete", "pod", "web-0", "--force", "--grace-period=0"]);
+    let path = field(&format!("pv/{}", of.volumes()[0]), "{.spec.local.path}");
+    of.source.sh(&format!(
+        "cd {path}; while [ -e lingers ]; do date >>dates; sleep 0.002; done >/dev/null 2>&1 &"
+    ));
+    of.kubectl(&["delete", "pod", "web-0", "--force", "--wait=false"]);
+    assert!(of.namespace.has_held_pods());
     let ended = begun.end();
     let output = ended.combined();
     let writes = "something still writes to the volume";
@@ -161,7 +142,7 @@ fn the_pod_is_force_deleted(of: &Move<'_>) {
     of.assert_on_source();
     of.exec("rm /data/lingers");
     proves(
-        "19, 22: a server that still writes after its pod was force-deleted is detected, and no \
+        "19, 22: a force-deleted pod stays held; a process that still writes is detected, and no \
          PVC is rebound",
     );
 }
@@ -218,7 +199,7 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
         .refuses(&["cleanup", "web-0"], &["web-0 is not ready"]);
     assert_eq!(
         before.each_ref().map(|volume| volume_state(volume)),
-        ["Released Retain"; 2]
+        ["Bound Retain"; 2]
     );
     drop(dead);
     of.runs_on(&of.target);

@@ -8,11 +8,11 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::{assert_no_leftovers, node_of, other_node, require_mover};
 use crate::postgres::{start, start_from, streams};
 use crate::support::{
-    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen,
-    proves, row, run, workload,
+    CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row,
+    run, workload,
 };
 
-/// How long a member that must stay down is observed: the scheduler would have placed it by then.
+/// How long a member that must stay down is observed: it would have a new pod by then.
 const OBSERVED: Duration = Duration::from_secs(5);
 
 /// Leaves time for faults during the first pass.
@@ -68,9 +68,41 @@ impl<'n> Move<'n> {
 
     /// Starts the migration, and kills the client while the member is down.
     fn killed_while_down(&self) {
-        let begun = self.begin("7/12", &[]);
+        let begun = self.begin(&format!("evict pod/{}: done", self.member), &[]);
         begun.signal("-KILL");
         begun.end();
+        self.namespace.until_held_down(self.member);
+    }
+
+    /// Starts the migration, and lets the finalizer of another controller block the replacement of
+    /// a PVC. It is added after the checks that precede the eviction.
+    pub(crate) fn begin_until_blocked_by(&self, claim: &str) -> Running {
+        let mut begun = self.begin(&format!("evict pod/{}: done", self.member), &[]);
+        begun.signal("-STOP");
+        self.namespace.patch(
+            claim,
+            r#"{"metadata": {"finalizers": ["kubernetes.io/pvc-protection", "example.com/held"]}}"#,
+        );
+        begun.signal("-CONT");
+        begun.wait_for_output(&format!("{claim} has the finalizer example.com/held"));
+        begun
+    }
+
+    /// Proves that the migration is refused with this word, and that the member keeps its pod.
+    #[track_caller]
+    pub(crate) fn assert_refused(&self, word: &str) {
+        let uid = || {
+            self.namespace
+                .field(&format!("pod/{}", self.member), "{.metadata.uid}")
+        };
+        let before = uid();
+        // A new policy takes a moment, in which a real run would begin.
+        let mut dry_run = self.words();
+        dry_run.push("--dry-run=server");
+        self.namespace.refuses(&dry_run, &[word]);
+        self.namespace.refuses(&self.words(), &[word]);
+        assert_eq!(uid(), before);
+        self.assert_on_source();
     }
 
     /// Resumes or undoes the run.
@@ -199,47 +231,12 @@ fn changes_by_other_users_lose_no_data() {
 
 /// Row 4: an admission policy denies changes of the reclaim policy.
 fn the_reclaim_policy_cannot_change(of: &Move<'_>) {
-    let name = format!("{}-keeps-out", of.namespace.name);
-    let policy = format!(
-        "
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata: {{name: {name}}}
-spec:
-  matchConstraints:
-    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [UPDATE], \
-      resources: [persistentvolumes]}}]
-  validations:
-    - expression: object.spec.persistentVolumeReclaimPolicy == \
-      oldObject.spec.persistentVolumeReclaimPolicy
-      message: volumes are the storage team's
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata: {{name: {name}}}
-spec: {{policyName: {name}, validationActions: [Deny]}}
-"
-    );
-    of.namespace.apply(&policy);
-    let _policy = ClusterObject::new("validatingadmissionpolicy", &name);
-    let binding = ClusterObject::new("validatingadmissionpolicybinding", &name);
-    let before = of.namespace.field("pod/db-2", "{.metadata.uid}");
-    let refused = eventually("the policy is in force", || {
-        let result = of
-            .namespace
-            .stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
-        let expected = result.combined().contains("volumes are the storage team's");
-        if result.code != 0 && expected {
-            Ok(result)
-        } else {
-            Err(result.combined())
-        }
-    });
-    print_screen(&refused.combined());
-    drop(binding);
-    assert_eq!(of.namespace.field("pod/db-2", "{.metadata.uid}"), before);
-    assert_eq!(of.recover("undo").code, 0);
-    of.assert_on_source();
+    let rule =
+        "object.spec.persistentVolumeReclaimPolicy == oldObject.spec.persistentVolumeReclaimPolicy";
+    let _policy = of
+        .namespace
+        .policy("unchangeable", "UPDATE", &["persistentvolumes"], rule);
+    of.assert_refused("unchangeable");
     proves(
         "4: if the reclaim policy cannot be changed, the message of the API server is shown, \
          before the member is interrupted",
@@ -289,24 +286,16 @@ fn the_client_is_killed(of: &Move<'_>) {
         of.namespace
             .field("pvc/data-db-2", "{.metadata.uid} {.spec.volumeName}")
     };
-    of.namespace
-        .until_field("pod/db-2", "{.status.phase}", "Pending");
     let before = claim();
+    of.kubectl(&["delete", "pod", "db-2", "--force", "--wait=false"]);
     sleep(OBSERVED);
-    of.kubectl(&["delete", "pod", "db-2", "--wait=true"]);
-    sleep(OBSERVED);
-    assert_eq!(
-        of.namespace
-            .try_field("pod/db-2", "{.spec.nodeName}")
-            .unwrap_or_default(),
-        ""
-    );
+    assert!(of.namespace.is_held_down("db-2"));
     assert_eq!(claim(), before);
     let resumed = of.recover("resume");
     assert_eq!(resumed.code, 0, "{resumed:?}");
     of.assert_on_target();
     proves(
-        "20: after the client was killed, the member is pending until `resume`, even if its pod is \
+        "20: after the client was killed, the member stays down until `resume`, even if its pod is \
          deleted",
     );
 }
@@ -317,7 +306,20 @@ fn the_namespace_is_deleted(of: &Move<'_>) {
     let old = of.namespace.volume_of("data-db-2");
     let new = of.namespace.volume_of("kubectl-stateful-data-db-2");
     let name = &of.namespace.name;
-    run("kubectl", &["delete", "namespace", name, "--timeout=120s"]).ok();
+    run("kubectl", &["delete", "namespace", name, "--wait=false"]).ok();
+    // The held pod keeps the namespace terminating.
+    of.namespace.remove_finalizers();
+    run(
+        "kubectl",
+        &[
+            "delete",
+            "namespace",
+            name,
+            "--ignore-not-found",
+            "--timeout=120s",
+        ],
+    )
+    .ok();
     for volume in [old, new] {
         let has = [
             "get",
@@ -390,7 +392,7 @@ fn the_target_fails(of: &Move<'_>) {
 
 /// Row 17: the server does not stop when it is terminated.
 fn the_member_does_not_stop(of: &Move<'_>) {
-    let begun = of.begin("6/12 evict pod/db-2: done", &["--max-downtime", "180s"]);
+    let begun = of.begin("evict pod/db-2: done", &["--max-downtime", "180s"]);
     let frozen = freeze(of.namespace, "db-2", |name, _| name == "postgres");
     let ended = begun.end();
     thaw(&frozen);
@@ -412,9 +414,8 @@ fn the_source_fails(of: &Move<'_>) {
     let begun = of.begin("pod/db-2 is terminating", &["--max-downtime", "180s"]);
     let dead = of.source.kill();
     of.source.until_down();
-    begun.signal("-INT");
-    let ended = begun.end();
-    assert_ne!(ended.code, 0, "{ended:?}");
+    begun.signal("-KILL");
+    begun.end();
     drop(dead);
     // The copy pod on that node has ended as well.
     let resumed = of.recover("resume");

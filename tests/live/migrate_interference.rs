@@ -19,15 +19,15 @@ const SEEDS: &str = "0..4";
 /// Parts of the progress messages, in their order.
 const MESSAGES: [&str; 10] = [
     "target is starting",
-    "3/12",
-    "5/12",
+    "3/11",
+    "5/11",
     "evict pod/web-0: done",
     "verify the copy: done",
-    "8/12",
+    "8/11",
     "new volumes: done",
-    "the old pvc/",
+    "9/11",
     "web-0 is not scheduled on",
-    "10/12",
+    "10/11",
 ];
 
 /// Time for a member to start, if it can.
@@ -78,7 +78,10 @@ impl Case<'_> {
         let choice = random.u8(..7);
         println!("  interference {choice}");
         match choice {
-            0..3 => self.of.remove_taints_and_cordons(),
+            0..3 => {
+                self.of.remove_taints_and_cordons();
+                self.of.namespace.remove_finalizers();
+            }
             3 => delete(&["pod/web-0"]),
             4 if policy() == "Retain" => delete(&["pvc/data-web-0", "pod/web-0"]),
             5 => delete(&[

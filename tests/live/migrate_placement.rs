@@ -22,52 +22,18 @@ fn the_place_of_the_member_is_held_and_it_can_return_from_a_failed_target() {
 
 /// Row 39.
 fn a_policy_denies_the_swap(of: &Move<'_>) {
-    let name = "keeps-pvcs";
-    of.namespace.apply(&format!(
-        "
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata: {{name: {name}}}
-spec:
-  matchConstraints:
-    resourceRules: [{{apiGroups: [''], apiVersions: [v1], operations: [DELETE], \
-      resources: [persistentvolumeclaims]}}]
-  validations: [{{expression: \"oldObject.metadata.name != 'logs-web-0'\", message: this PVC is \
-    protected}}]
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata: {{name: {name}}}
-spec: {{policyName: {name}, validationActions: [Deny]}}
-"
-    ));
-    let _objects = [
-        "validatingadmissionpolicy",
-        "validatingadmissionpolicybinding",
-    ]
-    .map(|kind| ClusterObject::new(kind, name));
-    let before = of.namespace.field("pod/web-0", "{.metadata.uid}");
-    let stopped = of.begin("must delete pvc/logs-web-0 while", &[]).end();
-    assert!(
-        stopped.code == 5 && stopped.stderr.contains("this PVC is protected"),
-        "{stopped:?}"
-    );
-    assert_eq!(of.recover("undo").code, 0);
-    assert_eq!(of.namespace.field("pod/web-0", "{.metadata.uid}"), before);
+    let rule = "oldObject.metadata.name != 'logs-web-0'";
+    let _policy = of
+        .namespace
+        .policy("undeletable", "DELETE", &["persistentvolumeclaims"], rule);
+    of.assert_refused("undeletable");
     proves("39: a policy that would deny the swap is found while the member runs");
 }
 
 /// Row 48.
 fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
     // The finalizer holds the run until the kubelet of the target has stopped.
-    of.namespace.patch(
-        "pvc/logs-web-0",
-        r#"{"metadata": {"finalizers": ["kubernetes.io/pvc-protection", "example.com/held"]}}"#,
-    );
-    let mut begun = of.begin(
-        "the old pvc/logs-web-0 is terminating",
-        &["--allow", "downtime"],
-    );
+    let mut begun = of.begin_until_blocked_by("pvc/logs-web-0");
     let dead = of.target.kill();
     of.namespace
         .patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
@@ -136,7 +102,7 @@ fn a_pod_waits_for_the_port_of_the_member(namespace: &Namespace) {
             "--allow",
             "unknown-role,downtime",
         ],
-        "3/12",
+        "3/11",
     );
     namespace.apply(&format!(
         "

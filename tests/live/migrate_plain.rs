@@ -2,7 +2,7 @@
 //! Standard.
 
 use crate::migrate::{node_of, other_node, require_mover};
-use crate::support::{Namespace, Node, Running, VolumeWatch, proves, run};
+use crate::support::{Namespace, Node, Running, VolumeWatch, proves};
 
 /// Number of migrations after the first one, unless `KUBECTL_STATEFUL_MOVES` is set.
 const MOVES: usize = 1;
@@ -54,7 +54,9 @@ spec:
 ";
 
 fn exec(namespace: &Namespace, script: &str) -> String {
-    namespace.exec("web-0", &["sh", "-ec", script]).ok()
+    namespace
+        .exec_in("web-0", "main", &["sh", "-ec", script])
+        .ok()
 }
 
 /// What must be the same on both volumes after every migration.
@@ -85,15 +87,10 @@ fn stays_down(namespace: &Namespace, target: &str) {
         "--allow",
         "unknown-role",
     ];
-    // The finalizer keeps the run from its last copy, after which it could not be resumed.
-    namespace.patch(
-        "pod/web-0",
-        r#"{"metadata":{"finalizers":["example.com/hold"]}}"#,
-    );
-    let begun = Running::begin_until(namespace, &words, "finalizer example.com/hold");
+    let begun = Running::begin_until(namespace, &words, "evict pod/web-0: done");
     begun.signal("-KILL");
     begun.end();
-    namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":null}}"#);
+    namespace.until_held_down("web-0");
     let uids = |pod: &str| {
         namespace
             .try_field(&format!("pod/{pod}"), "{.metadata.uid}")
@@ -102,12 +99,7 @@ fn stays_down(namespace: &Namespace, target: &str) {
     let before = uids("web-1");
     namespace.recreate(&["web-1"]);
     assert_ne!(uids("web-1"), before);
-    assert_eq!(
-        namespace
-            .try_field("pod/web-0", "{.spec.nodeName}")
-            .unwrap_or_default(),
-        ""
-    );
+    assert!(namespace.is_held_down("web-0"));
     namespace.changes(&["resume", "web", "--yes", "--take-over"]);
     proves(
         "in a StatefulSet that starts its pods in parallel, one member stays down while another \
@@ -120,8 +112,6 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     require_mover();
     let namespace = Namespace::new("plain");
     let _roles = namespace.restrict_to(&["copy", "copy-cluster"]);
-    let label = "pod-security.kubernetes.io/enforce=restricted";
-    run("kubectl", &["label", "namespace", &namespace.name, label]).ok();
     namespace.apply(LIMIT_RANGE);
     namespace.apply(SET);
     let report = namespace.until_ready("web", 3);
@@ -181,4 +171,98 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
         migrations + 1,
         volume_watch.assert_never_at_risk()
     ));
+}
+
+/// One member without root, in a directory that the kubelet creates as root. Its second container
+/// has another user.
+const SUB_PATH_SET: &str = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: web, annotations: {kubectl-stateful.io/container: main}}
+spec:
+  serviceName: web
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1234
+        runAsGroup: 1234
+        fsGroup: 1234
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: main
+          image: docker.io/library/busybox:1
+          imagePullPolicy: Never
+          command: [sleep, '3600']
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          volumeMounts: [{name: data, mountPath: /data, subPath: web/files}]
+        - name: other
+          image: docker.io/library/busybox:1
+          imagePullPolicy: Never
+          command: [sleep, '3600']
+          securityContext:
+            {runAsUser: 4321, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          volumeMounts: [{name: data, mountPath: /data, subPath: web/files}]
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
+";
+
+#[test]
+fn a_sub_path_is_migrated_without_root_and_files_of_other_users_are_found_first() {
+    require_mover();
+    let namespace = Namespace::new("sub-path");
+    namespace.apply(SUB_PATH_SET);
+    let report = namespace.until_ready("web", 1);
+    let first = Node::new(&node_of(&report, "web-0"));
+    let second = Node::new(&other_node(&first.name));
+    let _uncordoned = [first.uncordoned_at_end(), second.uncordoned_at_end()];
+    let migrate = [
+        "migrate",
+        "web-0",
+        "--yes",
+        "--allow",
+        "downtime,unknown-role",
+    ];
+    let as_other_user = |script: &str| {
+        namespace
+            .exec_in("web-0", "other", &["sh", "-ec", script])
+            .ok()
+    };
+
+    exec(
+        &namespace,
+        "[ $(stat -c %u /data) = 0 ]; echo one >/data/own",
+    );
+    namespace.changes(&[&migrate[..], &["--to", second.name.as_str()]].concat());
+    assert_eq!(
+        node_of(&namespace.until_ready("web", 1), "web-0"),
+        second.name
+    );
+    assert_eq!(exec(&namespace, "cat /data/own").trim(), "one");
+    proves("a member without root is migrated although the kubelet has created its subPath");
+
+    first.uncordon();
+    namespace.changes(&["cleanup", "web-0", "--yes"]);
+    let back = [&migrate[..], &["--to", first.name.as_str()]].concat();
+    let setting = "kubectl-stateful.io/take-ownership=true";
+    as_other_user("echo two >/data/foreign; chmod 600 /data/foreign");
+    namespace.refuses(&back, &["/data/foreign", "unreadable", setting]);
+    assert_eq!(namespace.claims().len(), 1);
+
+    as_other_user("chmod 644 /data/foreign");
+    namespace
+        .kubectl(&["annotate", "statefulset", "web", "--overwrite", setting])
+        .ok();
+    namespace.changes(&back);
+    assert_eq!(
+        node_of(&namespace.until_ready("web", 1), "web-0"),
+        first.name
+    );
+    let copied = exec(&namespace, "cat /data/foreign; stat -c %u /data/foreign");
+    assert_eq!(copied.trim(), "two\n1234");
+    proves("a file of another user is found before any change, and the printed fix works");
 }

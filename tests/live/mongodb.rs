@@ -7,7 +7,9 @@ use serde_json::Value;
 
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{Namespace, eventually, load_image, proves, row, rows, short, workload};
+use crate::support::{
+    Namespace, TEAM_LABEL, eventually, load_image, proves, row, rows, short, workload,
+};
 
 /// Prints the time of each acknowledged write, which is also its ID.
 const WRITER: &str = r#"for (;; sleep(100)) try {
@@ -46,6 +48,8 @@ impl ReplicaSet {
             .kubectl(&[
                 "run",
                 "client",
+                "--labels",
+                TEAM_LABEL,
                 &image,
                 "--command",
                 "--",

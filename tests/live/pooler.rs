@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    BackgroundLoops, Database, Namespace, POSTGRES, codes, eventually, finding, load_image, proves,
-    short, workload,
+    BackgroundLoops, Database, Namespace, POSTGRES, TEAM_LABEL, codes, eventually, finding,
+    load_image, proves, short, workload,
 };
 
 /// One transaction of a client. It has no retries.
@@ -35,7 +35,13 @@ fn start_clients(namespace: &Namespace, service: &str) {
         "--env=PGUSER=postgres",
         "--env=PGPASSWORD=not-a-secret",
     ];
-    let run = ["run", "app", "--image=docker.io/library/postgres:17"];
+    let run = [
+        "run",
+        "app",
+        "--labels",
+        TEAM_LABEL,
+        "--image=docker.io/library/postgres:17",
+    ];
     namespace
         .kubectl(
             &[

@@ -21,7 +21,7 @@ pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
     let old = namespace.volume_of(&claim);
     let done = namespace.changes(&[&["rebuild", pod, "--yes"], flags].concat());
     assert_ne!(namespace.volume_of(&claim), old);
-    assert_eq!(volume_state(&old), "Released Retain");
+    assert_eq!(volume_state(&old), "Bound Retain");
     namespace.changes(&[&["cleanup", pod, "--yes"], flags].concat());
     assert_eq!(volume_state(&old), "");
     proves(done.stdout.trim());
@@ -50,11 +50,13 @@ fn start(namespace: &Namespace) -> Value {
 /// Proves that no temporary pod, PVC or taint remains.
 fn assert_no_leftovers(namespace: &Namespace, node: &Node) {
     let pods = namespace.field("pod", "{.items[*].metadata.name}");
+    let claims = namespace.field_of_used_claims("{.items[*].metadata.name}");
     assert_eq!(
-        (pods.split(' ').count(), namespace.claims().len()),
+        (pods.split(' ').count(), claims.split(' ').count()),
         (3, 3),
-        "{pods}"
+        "{pods} {claims}"
     );
+    assert!(!namespace.has_held_pods(), "a pod is still held");
     let taints = node.field("{.spec.taints[*].key}");
     assert!(!taints.contains("kubectl-stateful"), "{taints}");
 }
@@ -93,7 +95,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     assert_ne!(new, old);
     assert_eq!(
         (volume_state(&old), volume_state(&new)),
-        ("Released Retain".to_owned(), policy.clone())
+        ("Bound Retain".to_owned(), policy.clone())
     );
     assert!(
         finding(&report, "volume-retained")["message"]
@@ -127,7 +129,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     );
     assert_eq!(
         (volume_state(&old), volume_state(&new)),
-        (policy, "Released Retain".to_owned()),
+        (policy, "Bound Retain".to_owned()),
         "redis-2 has used the new volume"
     );
     assert_no_leftovers(&namespace, &source);
@@ -242,9 +244,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
         .kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"])
         .ok();
     namespace.recreate(&["redis-0"]);
-    namespace
-        .kubectl(&["delete", "pod", "redis-1", "--ignore-not-found"])
-        .ok();
+    namespace.until_held_down("redis-1");
     namespace.until_found("redis", "primary-restarts-empty");
     namespace.refuses(&["undo", "redis", "--take-over"], &["the only copy"]);
     assert_eq!(
@@ -293,7 +293,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
             redis_cli(&namespace, "redis-2", "DBSIZE").as_str(),
             volume_state(&old).as_str()
         ),
-        (KEYS, "Released Retain")
+        (KEYS, "Bound Retain")
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 

@@ -243,10 +243,7 @@ impl Cluster {
         }
         self.until_whole();
         (0..3).for_each(|ordinal| self.assert_has_every_write(ordinal));
-        let marks = self
-            .namespace
-            .kubectl(&["get", "pvc", "-o", "jsonpath={..annotations}"])
-            .ok();
+        let marks = self.namespace.field_of_used_claims("{..annotations}");
         assert!(
             !marks.contains("io/position") && !marks.contains("io/fenced"),
             "{marks}"

@@ -103,8 +103,7 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
         .run("migrate db --storage-class local-path --size 2Gi --allow revert")
         .combined();
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
-    let volumes = namespace.field(
-        "pvc",
+    let volumes = namespace.field_of_used_claims(
         "{.items[*].spec.storageClassName} {.items[*].status.capacity.storage}",
     );
     assert_eq!(volumes, "local-path local-path local-path 2Gi 2Gi 2Gi");

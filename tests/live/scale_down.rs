@@ -87,9 +87,7 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
         .stdout;
     let server = namespace.changes(&["scale-down", "db", "--replicas", "2", "--dry-run=server"]);
     assert!(
-        server
-            .stderr
-            .contains("the API server validated each change"),
+        server.stdout.contains("the preflight found no obstacle"),
         "{server:?}"
     );
     assert_eq!(

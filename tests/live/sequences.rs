@@ -98,16 +98,12 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.kubectl("scale statefulset db --replicas 3");
     db.assert_healthy("migration killed, its member is scaled away, resume");
 
-    db.kill_at("migrate db-2", "the old pvc/data-db-2 is terminating");
+    db.kill_at("migrate db-2", "data-db-2 to the new volume");
     db.kubectl("scale statefulset db --replicas 2");
-    db.kubectl("wait --for=delete pod/db-2");
-    db.namespace.refuses(
-        &["undo", "db"],
-        &["db-2 may have written data on", "--volume old"],
-    );
+    assert!(db.namespace.is_held_down("db-2"));
     db.kubectl("scale statefulset db --replicas 3");
     db.run("resume db");
-    db.assert_healthy("migration killed at the swap, the member is scaled away: no undo, resume");
+    db.assert_healthy("migration killed at the swap, the member is scaled away and back, resume");
 }
 
 #[test]
@@ -133,8 +129,9 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover"]), 2, "taints and PV");
-    let report = db.report();
+    db.follow_suggestions(&["run-leftover"]);
+    assert!(!db.namespace.has_held_pods(), "{}", short(&db.report()));
+    let report = db.namespace.until_found("redis", "volume-node-cordoned");
     let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
@@ -227,10 +224,7 @@ fn run_random_sequences(engine: Engine, first_seed: u64) {
                 "scale statefulset SET --replicas {}",
                 random.u8(2..=3)
             )),
-            _ => db.kubectl(&format!(
-                "delete pod SET-{} --ignore-not-found",
-                random.u8(..3)
-            )),
+            _ => db.namespace.stop_pod(&db.pod(random.u8(..3).into())),
         }
         let next = [
             "resume SET",
@@ -257,7 +251,7 @@ fn interrupt_any_command(db: &Database, primary: &str, random: &mut fastrand::Rn
             } else {
                 "migrate SET-2"
             },
-            12,
+            11,
         ),
         2 if !is_last_primary => ("scale-down SET --replicas 2", 1),
         _ => ("promote SET", 7),

@@ -278,14 +278,13 @@ fn a_migration_without_a_shell_asks_for_a_helper_image_before_its_plan() {
 }
 
 #[test]
-fn a_pipeline_passes_without_access_to_kubelets_only_if_it_does_without_the_usage() {
+fn a_pipeline_passes_without_access_to_kubelets_and_reports_that() {
     let scene = postgres();
     scene.forbid("get nodes/proxy");
+    let output = scene.run(&["status", "--check"]).expect_exit(0);
     assert!(
-        scene
-            .run(&["status", "--check"])
-            .expect_exit(8)
-            .contains("--no-usage")
+        output.contains("not checked: volume statistics"),
+        "{output:?}"
     );
     scene
         .run(&["status", "--check", "--no-usage"])

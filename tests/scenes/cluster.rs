@@ -8,6 +8,11 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::disks::Disks;
+use super::replication::Replication;
+
+/// An annotation with a finalizer that its object gets just before it is deleted, too late for the
+/// preflight.
+pub(crate) const LATE_FINALIZER: &str = "scenes/late-finalizer";
 
 /// A served kind of object.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -195,6 +200,17 @@ pub(crate) enum Patch {
     Merge(Value),
     /// A JSON patch. Only `test` and `replace` are supported.
     Operations(Vec<Value>),
+    /// A strategic merge patch that only removes these finalizers.
+    RemoveFinalizers(Vec<Value>),
+}
+
+/// The versions of Kubernetes whose controllers differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kubernetes {
+    /// The StatefulSet controller creates the missing PVCs of a pod that has ended.
+    V1_29,
+    /// It first waits until that pod is gone.
+    V1_34,
 }
 
 /// The objects of a cluster.
@@ -210,13 +226,16 @@ pub(crate) struct Cluster {
     /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise
     /// they depend on the ordinal.
     pub(crate) spreads_pods: bool,
-    /// How often the StatefulSet controller is the first to replace a deleted PVC of a pending pod.
+    pub(crate) kubernetes: Kubernetes,
+    /// Changes every merge patch, as if the program had a defect.
+    pub(crate) distort_patch: fn(&mut Value),
+    /// How often the StatefulSet controller is the first to replace a deleted PVC of a pod that
+    /// exists.
     pub(crate) pvc_races: usize,
-    /// A PVC whose binding the scheduler misses until the PVC changes again, with its version at
-    /// that moment.
-    pub(crate) missed_binding: Option<(&'static str, Option<Value>)>,
     /// The data on the PVs.
     pub(crate) disks: Disks,
+    /// The PostgreSQL servers and their data, if a scene simulates them.
+    pub(crate) replication: Option<Replication>,
     /// The pods whose server has got a command to shut down.
     pub(crate) shutdowns: Vec<String>,
     /// What each server has written to its log file.
@@ -237,9 +256,11 @@ impl Cluster {
             max_pods: usize::MAX,
             has_scheduler: false,
             spreads_pods: false,
+            kubernetes: Kubernetes::V1_34,
+            distort_patch: |_| (),
             pvc_races: usize::MAX,
-            missed_binding: None,
             disks: Disks::default(),
+            replication: None,
             shutdowns: Vec::new(),
             log_file: "",
             helper_log: None,
@@ -267,6 +288,11 @@ impl Cluster {
             .range(format!("{resource}/")..format!("{resource}0"))
             .map(|(_, object)| object)
             .collect()
+    }
+
+    /// Returns copies of the objects of a resource, for a controller that changes them.
+    pub(crate) fn cloned(&self, resource: &str) -> Vec<Value> {
+        self.all(resource).into_iter().cloned().collect()
     }
 
     /// Returns the selected objects of a resource.
@@ -342,13 +368,26 @@ impl Cluster {
             .clone();
         let mut object = before.clone();
         match patch {
-            Patch::Merge(changes) => merge(&mut object, changes),
+            Patch::Merge(changes) => {
+                let mut changes = changes.clone();
+                (self.distort_patch)(&mut changes);
+                merge(&mut object, &changes);
+            }
+            Patch::RemoveFinalizers(removed) => {
+                if let Some(finalizers) = object["metadata"]["finalizers"].as_array_mut() {
+                    finalizers.retain(|finalizer| !removed.contains(finalizer));
+                }
+            }
             Patch::Operations(operations) => operations
                 .iter()
                 .try_for_each(|one| apply_operation(&mut object, one))?,
         }
         check_precondition("uid", &object["metadata"], &before["metadata"])?;
         check_precondition("resourceVersion", &object["metadata"], &before["metadata"])?;
+        check_finalizers(&object, &before)?;
+        if !has_finalizers(&object) {
+            merge(&mut object, &json!({"metadata": {"finalizers": null}}));
+        }
         if object == before {
             return Ok(object);
         }
@@ -369,16 +408,10 @@ impl Cluster {
     }
 
     /// Whether a deleted object remains: until its finalizers are removed, and a pod until its
-    /// kubelet has stopped it, and a PVC while it is mounted.
+    /// kubelet has stopped it, unless the deletion was forced.
     fn remains(&self, object: &Value) -> bool {
-        let is_mounted = object["kind"] == "PersistentVolumeClaim"
-            && self.has_scheduler
-            && self.is_mounted(super::controllers::name_of(object));
-        has_finalizers(object)
-            || is_mounted
-            || object["spec"]["nodeName"]
-                .as_str()
-                .is_some_and(|node| self.is_off(node))
+        let has_grace = object["metadata"]["deletionGracePeriodSeconds"] != 0;
+        has_finalizers(object) || has_grace && self.delays_stop(object)
     }
 
     /// Removes a deleted object from its dependents, as the garbage collector does for
@@ -405,10 +438,24 @@ impl Cluster {
             .clone();
         check_precondition("uid", preconditions, &object["metadata"])?;
         check_precondition("resourceVersion", preconditions, &object["metadata"])?;
+        if !is_terminating(&object)
+            && let Some(late) = object["metadata"]["annotations"]
+                .get(LATE_FINALIZER)
+                .cloned()
+        {
+            let mut all = object["metadata"]["finalizers"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
+            all.push(late);
+            object["metadata"]["finalizers"] = json!(all);
+        }
+        let shortens_grace =
+            grace_seconds == 0 && object["metadata"]["deletionGracePeriodSeconds"] != 0;
         if !self.remains(&object) || grace_seconds == 0 && !has_finalizers(&object) {
             self.changes += 1;
             self.objects.remove(name);
-        } else if !is_terminating(&object) {
+        } else if !is_terminating(&object) || shortens_grace {
             self.changes += 1;
             object["metadata"]["resourceVersion"] = json!(self.changes.to_string());
             object["metadata"]["deletionTimestamp"] = json!(deletion_timestamp(grace_seconds));
@@ -472,10 +519,31 @@ pub(crate) fn is_terminating(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
+pub(crate) fn finalizers_of(object: &Value) -> Vec<&str> {
+    let finalizers = object["metadata"]["finalizers"].as_array();
+    finalizers
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect()
+}
+
 fn has_finalizers(object: &Value) -> bool {
-    object["metadata"]["finalizers"]
-        .as_array()
-        .is_some_and(|finalizers| !finalizers.is_empty())
+    !finalizers_of(object).is_empty()
+}
+
+/// Refuses a new finalizer on an object that is terminating.
+fn check_finalizers(object: &Value, before: &Value) -> Result<(), ApiError> {
+    let known = finalizers_of(before);
+    let has_new = finalizers_of(object)
+        .iter()
+        .any(|finalizer| !known.contains(finalizer));
+    if has_new && is_terminating(before) {
+        let message = "metadata.finalizers: Forbidden: no new finalizers can be added if the \
+                       object is being deleted";
+        return Err(ApiError::new(422, "Invalid", message));
+    }
+    Ok(())
 }
 
 /// Refuses a request with another uid or version than the object's. The program distinguishes the

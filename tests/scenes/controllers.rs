@@ -9,11 +9,11 @@
 //! - A PDB counts its ready pods and the allowed disruptions.
 //!
 //! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it
-//! (`scheduler.rs`).
+//! (`scheduler.rs`). Only then does an explicit `OrderedReady` delay the creation of pods.
 
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, Kind, is_terminating};
+use super::cluster::{Cluster, Kind, Kubernetes, is_terminating};
 
 const REVISION: &str = "controller-revision-hash";
 
@@ -28,6 +28,7 @@ impl Cluster {
     /// Brings all objects to their desired state.
     pub(crate) fn reconcile(&mut self) {
         while self.has_changed() {
+            self.observe_servers();
             self.reconcile_all();
         }
     }
@@ -36,11 +37,11 @@ impl Cluster {
         if self.all("nodes").is_empty() {
             self.make_node("node-1");
         }
-        // Terminating pods remain only with a finalizer, or on a node that is off.
         for pod in self.names("pods", is_terminating) {
-            self.remove(&format!("pods/{pod}"));
+            self.stop_pod(&pod);
         }
         if self.has_scheduler {
+            self.bind_volumes();
             self.schedule();
         } else {
             self.reclaim_volumes();
@@ -105,13 +106,22 @@ impl Cluster {
                 self.remove(&format!("pods/{pod}"));
             }
         }
+        let is_ordered = self.has_scheduler && set["spec"]["podManagementPolicy"] == "OrderedReady";
         for ordinal in desired {
+            if is_ordered && ordinal > first {
+                let previous = self.find(&format!("pods/{name}-{}", ordinal - 1));
+                if !previous.is_some_and(is_ready) {
+                    break;
+                }
+            }
             let pod = format!("{name}-{ordinal}");
             let path = format!("pods/{pod}");
-            let is_pending = self
-                .find(&path)
-                .is_none_or(|pod| pod["status"]["phase"] == "Pending");
-            if self.has_scheduler && is_pending && !self.ensure_pending_pvcs(set, &pod) {
+            let needs_pvcs = match self.find(&path) {
+                None => true,
+                Some(found) if has_ended(found) => self.kubernetes == Kubernetes::V1_29,
+                Some(found) => found["status"]["phase"] == "Pending",
+            };
+            if self.has_scheduler && needs_pvcs && !self.ensure_pending_pvcs(set, &pod) {
                 continue;
             }
             match self.find(&path).map(|pod| &pod["metadata"]) {
@@ -311,7 +321,11 @@ impl Cluster {
             }
             endpoint
         };
-        let pods = self.all("pods").into_iter();
+        let pods = self.all("pods").into_iter().filter(|pod| {
+            let is_waiting =
+                pod["status"]["phase"] == "Pending" && pod["status"]["podIP"].is_null();
+            !is_waiting && !has_ended(pod)
+        });
         let selected =
             pods.filter(|pod| has_labels(&pod["metadata"], &service["spec"]["selector"]));
         let endpoints: Vec<Value> = selected.map(endpoint).collect();
@@ -389,6 +403,10 @@ pub(crate) fn controller(set: &Value) -> Value {
         "uid": metadata["uid"],
         "controller": true,
     })
+}
+
+pub(crate) fn has_ended(pod: &Value) -> bool {
+    pod["status"]["phase"] == "Succeeded" || pod["status"]["phase"] == "Failed"
 }
 
 fn is_ready(pod: &Value) -> bool {

@@ -51,6 +51,10 @@ impl Cluster {
 
     /// Lets the member write to all its volumes, if it runs.
     pub(crate) fn write(&mut self) {
+        if self.replication.is_some() {
+            self.run_servers();
+            return;
+        }
         let Some(volumes) = self.mounted_volumes().filter(|_| self.has_scheduler) else {
             return;
         };

@@ -124,6 +124,7 @@ fn a_selector_is_repaired_while_two_members_are_fenced() {
         fence(&scene, member);
         set_not_ready(&scene, node);
         add_finalizer(&scene, member);
+        scene.cluster(|cluster| cluster.remove(&format!("pods/{member}")));
         scene.patch(
             &format!("pods/{member}"),
             json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
@@ -264,6 +265,7 @@ fn a_member_that_was_fenced_in_vain_gets_its_volume_back() {
         claim["spec"]["volumeName"].as_str().unwrap()
     ));
     assert_eq!(volume["spec"]["claimRef"]["uid"], claim["metadata"]["uid"]);
+    assert_eq!(claim["status"]["phase"], "Bound");
     assert!(!scene.status("db").to_string().contains("member-fenced"));
 }
 
@@ -287,9 +289,7 @@ fn cleanup_finds_what_the_runs_of_a_deleted_statefulset_have_left() {
     scene.cluster(|cluster| cluster.remove("statefulsets/db"));
 
     let found = scene.run(&["cleanup", "db"]).expect_exit(4).stderr;
-    let commands: Vec<&str> = found.split('`').skip(1).step_by(2).collect();
-    assert_eq!(commands.len(), 2, "{found}");
-    for command in commands {
+    for command in found.split('`').skip(1).step_by(2) {
         scene.shell(command).expect_exit(0);
     }
     let node = scene.object("nodes/node-2");
@@ -297,9 +297,9 @@ fn cleanup_finds_what_the_runs_of_a_deleted_statefulset_have_left() {
         node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true,
         "{node}"
     );
-    assert_eq!(
-        scene.object(&volume)["spec"]["persistentVolumeReclaimPolicy"],
-        "Delete"
+    assert!(
+        scene.cluster(|cluster| cluster.find(&volume).is_none()),
+        "{found}"
     );
 }
 

@@ -4,7 +4,7 @@ use std::sync::mpsc;
 
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, LATE_FINALIZER};
 use crate::exec::prints;
 use crate::scene::Scene;
 
@@ -24,11 +24,11 @@ const ABANDON: [&str; 4] = ["undo", "q", "--yes", "--abandon"];
 /// The progress message while a finalizer blocks the deletion of a pod.
 pub(crate) const FINALIZER_MESSAGE: &str = "finalizer example.com/backup is still set";
 
-/// Adds a finalizer to a pod: once it is deleted, it stays terminating.
+/// Lets a pod get a finalizer when it is deleted, so that it stays terminating.
 pub(crate) fn add_finalizer(scene: &Scene, pod: &str) {
     scene.patch(
         &format!("pods/{pod}"),
-        json!({"metadata": {"finalizers": ["example.com/backup"]}}),
+        json!({"metadata": {"annotations": {LATE_FINALIZER: "example.com/backup"}}}),
     );
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn add_finalizer(scene: &Scene, pod: &str) {
 pub(crate) fn remove_finalizer(scene: &Scene, pod: &str) {
     scene.patch(
         &format!("pods/{pod}"),
-        json!({"metadata": {"finalizers": null}}),
+        json!({"metadata": {"finalizers": null, "annotations": {LATE_FINALIZER: null}}}),
     );
 }
 

@@ -31,12 +31,14 @@
     reason = "a test fails by panicking"
 )]
 
+mod binding;
 mod cluster;
 mod controllers;
 mod discovery;
 mod disks;
 mod exec;
 mod fault;
+mod hazards;
 mod nodes;
 mod poolers;
 mod postgres;
@@ -48,6 +50,7 @@ mod program;
 mod random;
 #[path = "../live/support/read_set.rs"]
 mod read_set;
+mod replication;
 #[path = "../live/support/report.rs"]
 mod report;
 mod request;
@@ -71,23 +74,30 @@ mod credentials;
 mod databases;
 mod debug_log;
 mod deletion;
+mod directories;
 mod drain;
 mod elasticsearch;
 mod etcd;
+mod exchange_sweep;
 mod failovers;
 mod installations;
 mod interruptions;
 mod kafka;
+mod labels;
 mod migrate;
 mod migrate_interference;
 mod migrate_other_users;
 mod mongodb;
 mod mysql;
+mod namespace_owner;
 mod nats;
 mod new_volumes;
 mod offline;
+mod pause;
 mod permissions;
 mod pods;
+mod preflight;
+mod primary_volumes;
 mod promotions;
 mod questions;
 mod rabbitmq;

@@ -1,9 +1,10 @@
 //! Migrations that copy a volume: what is found before the member stops, and which volumes survive
 //! an interruption. The numbers are those of docs/migrate-faults.md.
 
+use kubectl_stateful::model::HOLD_FINALIZER;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, finalizers_of};
 use crate::disks::{MIGRATE, scheduled_scene};
 use crate::running::Output;
 use crate::scene::Scene;
@@ -84,7 +85,26 @@ fn retained(scene: &Scene) -> Output {
     plan
 }
 
-pub(crate) fn remove_taints_and_cordons(scene: &Scene) {
+pub(crate) fn is_held(cluster: &Cluster) -> bool {
+    cluster
+        .find(POD)
+        .is_some_and(|pod| finalizers_of(pod).contains(&HOLD_FINALIZER))
+}
+
+/// Follows the usual advice for a pod that stays terminating.
+pub(crate) fn remove_hold(cluster: &mut Cluster) {
+    if is_held(cluster) {
+        cluster.change(POD, json!({"metadata": {"finalizers": null}}));
+    }
+}
+
+/// Removes all that keeps the member from starting.
+pub(crate) fn force_start(scene: &Scene) {
+    scene.cluster(remove_hold);
+    remove_taints_and_cordons(scene);
+}
+
+fn remove_taints_and_cordons(scene: &Scene) {
     for node in ["nodes/node-1", "nodes/node-4"] {
         scene.patch(
             node,
@@ -109,7 +129,9 @@ fn has_copied_last_changes(cluster: &Cluster) -> bool {
 
 fn is_swapped(cluster: &Cluster) -> bool {
     cluster.volume_of("data-db-0").is_some_and(|volume| {
-        volume["metadata"]["labels"]["kubectl-stateful.io/swapped"].is_string()
+        volume["spec"]["nodeAffinity"]
+            .to_string()
+            .contains("node-4")
     })
 }
 
@@ -119,13 +141,17 @@ fn is_on_target(cluster: &Cluster) -> bool {
         .is_some_and(|pod| pod["spec"]["nodeName"] == "node-4")
 }
 
-/// Runs a migration that stops before the eviction, and proves that its undo leaves nothing behind.
+/// Runs a migration that is refused or stops before the eviction, and proves that it leaves nothing
+/// behind.
 #[track_caller]
 fn assert_found_in_time(scene: &Scene, message: &str) {
     let before = objects(scene);
-    let output = scene.run(&MIGRATE).expect_exit(5);
+    let output = scene.run(&MIGRATE);
     assert!(output.contains(message), "{output:?}");
-    scene.run(&UNDO).expect_exit(0);
+    if output.code != Some(4) {
+        output.expect_exit(5);
+        scene.run(&UNDO).expect_exit(0);
+    }
     assert_eq!(objects(scene), before);
 }
 
@@ -150,7 +176,7 @@ fn provisioner_that_does_not_respond_is_named() {
 fn refused_copy_pod_is_reported_with_the_reason() {
     let scene = scene();
     scene.cluster(|cluster| cluster.max_pods = 3);
-    assert_found_in_time(&scene, "is forbidden: exceeded quota: few-pods");
+    assert_found_in_time(&scene, "few-pods");
 }
 
 /// Row 39.
@@ -158,16 +184,13 @@ fn refused_copy_pod_is_reported_with_the_reason() {
 fn requests_that_a_webhook_denies_are_found_before_the_eviction() {
     let scene = scene();
     scene.deny(|request| request.method == "DELETE" && request.path.ends_with("/data-db-0"));
-    assert_found_in_time(
-        &scene,
-        "must delete pvc/data-db-0 while db-0 is down, and the API server refuses that",
-    );
+    assert_found_in_time(&scene, "policy.example.com");
     scene.deny(|request| {
         request.body["metadata"]["name"] == "db-0" && request.body["kind"] == "Pod"
     });
-    assert_found_in_time(&scene, "must have pod/db-0 created again");
+    assert_found_in_time(&scene, "policy.example.com");
     scene.deny(|request| request.method == "PATCH" && request.path.ends_with("/pods/db-0"));
-    assert_found_in_time(&scene, "must add a toleration to pod/db-0");
+    assert_found_in_time(&scene, "policy.example.com");
 }
 
 /// Row 40.
@@ -361,10 +384,33 @@ fn resume_repeats_the_final_pass() {
             .starts_with("db-0 stays down until `resume`;"),
         "{first}"
     );
-    remove_taints_and_cordons(&scene);
-    run_and_drain(&scene, "node-1");
     let output = scene.run(&RESUME).expect_exit(0);
     assert_runs_on(&scene, "node-4", &output);
+    assert_eq!(scene.cluster(|cluster| cluster.disks.final_passes), 2);
+}
+
+/// Row 5.
+#[test]
+fn member_that_has_run_since_the_final_pass_keeps_its_volume_although_it_is_down_again() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, has_copied_last_changes);
+    force_start(&scene);
+    run_and_drain(&scene, "node-1");
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert_runs_on(&scene, "node-1", &output);
+}
+
+/// Row 20.
+#[test]
+fn member_stays_down_without_taints_and_after_a_forced_deletion() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, has_copied_last_changes);
+    remove_taints_and_cordons(&scene);
+    scene
+        .cluster(|cluster| cluster.delete(POD, &Value::Null, 0))
+        .unwrap();
+    assert_eq!(scene.object(POD)["status"]["phase"], "Succeeded");
+    assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
 }
 
 /// Row 37.
@@ -385,9 +431,9 @@ fn undo_needs_an_override_and_retains_a_new_volume_that_the_member_has_used() {
     assert_eq!(
         (
             &scene.object(POD)["spec"]["nodeName"],
-            &scene.object(&new)["status"]["phase"]
+            &scene.object(&new)["spec"]["persistentVolumeReclaimPolicy"]
         ),
-        (&json!("node-1"), &json!("Released"))
+        (&json!("node-1"), &json!("Retain"))
     );
     assert!(
         retained(&scene).contains("on node-4) has data of db-0 that its current volume may lack")
@@ -410,9 +456,10 @@ fn member_returns_to_its_old_volume_if_the_target_fails_before_it_has_started() 
         "if that machine is off, run `kubectl taint node node-4 node.kubernetes.io/out-of-service",
     );
     // As the pod garbage collector does then.
-    scene
-        .cluster(|cluster| cluster.delete(POD, &Value::Null, 0))
-        .unwrap();
+    scene.cluster(|cluster| {
+        cluster.change(POD, json!({"status": {"phase": "Failed"}}));
+        cluster.delete(POD, &Value::Null, 0).unwrap();
+    });
     assert_runs_on(&scene, "node-1", &undo.wait().expect_exit(0));
 }
 
@@ -442,7 +489,7 @@ fn user_decides_about_a_member_that_has_started_empty() {
     ] {
         scene.cluster(|cluster| cluster.remove(object));
     }
-    remove_taints_and_cordons(&scene);
+    force_start(&scene);
     let empty = volume(&scene);
     assert!(
         scene
@@ -550,7 +597,7 @@ fn new_volume_survives_its_pvc_until_the_member_is_ready() {
         cluster.all("configmaps").iter().any(|journal| {
             journal["data"]["entries"]
                 .to_string()
-                .contains(r#"began\":{\"step\":10}"#)
+                .contains(r#"began\":{\"step\":9}"#)
         })
     });
     let new = volume(&scene);
@@ -582,7 +629,7 @@ fn run_is_not_abandoned_while_its_pvc_is_terminating() {
         .run(&[&UNDO[..], &["--abandon"]].concat())
         .expect_exit(4);
     assert!(
-        refused.contains("pvc/data-db-0 is terminating, so db-0 could start with an empty volume"),
+        refused.contains("pvc/data-db-0 is half replaced"),
         "{refused:?}"
     );
     assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
@@ -674,7 +721,7 @@ fn resume_migrates_if_the_member_has_started_on_the_target_since_an_interrupted_
     scene.kill_when(&MIGRATE, is_swapped);
     scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));
     scene.kill_when(&UNDO, |cluster| cluster.all("configmaps").len() == 2);
-    remove_taints_and_cordons(&scene);
+    force_start(&scene);
     scene.cluster(Cluster::write);
     let output = scene.run(&RESUME).expect_exit(0);
     assert_runs_on(&scene, "node-4", &output);

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::disks::{MEMBER, MIGRATE, scheduled_scene};
 use crate::fault::{Fault, When};
+use crate::migrate::{is_held, remove_hold};
 use crate::random::Random;
 use crate::running::Output;
 use crate::scene::Scene;
@@ -22,6 +23,7 @@ const NODES: [&str; 2] = ["node-1", "node-4"];
 #[derive(Clone, Copy, Debug)]
 enum Interference {
     RemoveTaintsAndCordons,
+    RemoveHold,
     Drain,
     DeletePod,
     /// It looks safe, because the PV has the policy `Retain`.
@@ -31,7 +33,10 @@ enum Interference {
     PowerOn,
 }
 
-const INTERFERENCES: [Interference; 11] = [
+const INTERFERENCES: [Interference; 14] = [
+    Interference::RemoveHold,
+    Interference::RemoveHold,
+    Interference::RemoveHold,
     Interference::RemoveTaintsAndCordons,
     Interference::RemoveTaintsAndCordons,
     Interference::RemoveTaintsAndCordons,
@@ -57,6 +62,7 @@ impl Interference {
                     );
                 }
             }
+            Self::RemoveHold => remove_hold(cluster),
             Self::Drain => {
                 cluster.change("nodes/node-1", json!({"spec": {"unschedulable": true}}));
                 cluster.remove(&pod);
@@ -252,6 +258,7 @@ impl Case {
                 .chain(cluster.names("nodes", has_taint))
                 .collect();
             assert_eq!(leftovers, [""; 0]);
+            assert!(!is_held(cluster), "the member is still held");
             // An undo leaves the cordon of a drain in place, unless the run has stopped the member.
             assert!(
                 cluster.mounted_volumes().is_some()

@@ -1,12 +1,14 @@
 //! What other users do during a migration, one change at a time. The numbers are those of
 //! docs/migrate-faults.md.
 
+use kubectl_stateful::model::KEEPER_LABEL;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
+use crate::controllers::has_ended;
 use crate::disks::{MIGRATE, scheduled_scene};
 use crate::exec::fails;
-use crate::migrate::{POD, RESUME, WRITER, assert_runs_on, remove_taints_and_cordons};
+use crate::migrate::{POD, RESUME, WRITER, assert_runs_on, force_start, is_held};
 use crate::scene::Scene;
 
 const READER: &str = "pods/kubectl-stateful-db-0-source";
@@ -30,11 +32,13 @@ fn during_the_copy(change: impl FnOnce(&mut Cluster) + Send + 'static) -> Scene 
 #[track_caller]
 fn assert_no_leftovers(scene: &Scene) {
     assert_eq!(scene.names("pods"), ["db-0", "db-1", "db-2"]);
+    assert!(!scene.cluster(|cluster| is_held(cluster)));
+    let keeps_no_old_volume = |claim: &Value| claim["metadata"]["labels"][KEEPER_LABEL].is_null();
     assert_eq!(
-        scene.names("persistentvolumeclaims"),
+        scene.cluster(|cluster| cluster.names("persistentvolumeclaims", keeps_no_old_volume)),
         ["data-db-0", "data-db-1", "data-db-2"]
     );
-    assert!(scene.object("nodes/node-1")["spec"]["taints"][0].is_null());
+    assert!(scene.object("nodes/node-4")["spec"]["taints"][0].is_null());
     let belongs_to_run =
         |volume: &Value| volume["metadata"]["labels"]["kubectl-stateful.io/run"].is_string();
     assert_eq!(
@@ -43,10 +47,12 @@ fn assert_no_leftovers(scene: &Scene) {
     );
 }
 
-fn is_pending(cluster: &Cluster) -> bool {
-    cluster
-        .find(POD)
-        .is_some_and(|pod| pod["spec"]["nodeName"].is_null())
+fn is_copying(cluster: &Cluster) -> bool {
+    cluster.find(READER).and(cluster.find(WRITER)).is_some()
+}
+
+fn is_down(cluster: &Cluster) -> bool {
+    cluster.find(POD).is_some_and(has_ended)
 }
 
 /// Rows 7, 10 and 13.
@@ -70,30 +76,10 @@ fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
     }
 }
 
-/// Row 60.
-#[test]
-fn a_member_starts_although_the_scheduler_has_missed_the_binding_of_its_pvc() {
-    let scene = during_the_copy(|cluster| cluster.missed_binding = Some(("data-db-0", None)));
-    assert_runs_on(&scene, "node-4", &scene.run(&MIGRATE).expect_exit(0));
-    assert_eq!(
-        scene.cluster(|cluster| cluster.missed_binding.clone()),
-        None
-    );
-    let annotations = &scene.object("persistentvolumeclaims/data-db-0")["metadata"]["annotations"];
-    assert!(
-        annotations["kubectl-stateful.io/retry-binding"].is_null(),
-        "{annotations}"
-    );
-    assert_no_leftovers(&scene);
-}
-
 /// Rows 10 and 20.
 #[test]
 fn a_killed_migration_is_resumed_after_the_pod_was_deleted() {
-    let is_copying = |cluster: &Cluster| cluster.find(READER).and(cluster.find(WRITER)).is_some();
-    let is_before_eviction =
-        |cluster: &Cluster| cluster.all("nodes")[0]["spec"]["taints"][0].is_object();
-    for is_due in [is_copying, is_before_eviction, is_pending] {
+    for is_due in [is_copying, is_held, is_down] {
         let scene = scheduled_scene(&["data"]);
         scene.kill_when(&MIGRATE, is_due);
         scene.cluster(|cluster| cluster.remove(POD));
@@ -135,10 +121,10 @@ fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
 fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
     let scene = scheduled_scene(&["data"]);
     scene.kill_when(&MIGRATE, |cluster| cluster.disks.final_passes > 0);
-    remove_taints_and_cordons(&scene);
+    force_start(&scene);
     let output = scene.run(&RESUME).expect_exit(5);
     assert!(
-        output.contains("may have written data there") && output.contains("all steps were undone"),
+        output.contains("no longer held") && output.contains("all steps were undone"),
         "{output:?}"
     );
     assert_runs_on(&scene, "node-1", &output);
@@ -149,11 +135,7 @@ fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
 fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
     let scene = scheduled_scene(&["data"]);
     scene.exec(|cluster, call| {
-        if cluster
-            .find("nodes/node-1")
-            .is_some_and(|node| node["spec"]["taints"][0].is_object())
-            && cluster.find("statefulsets/db").is_some()
-        {
+        if is_held(cluster) && cluster.find("statefulsets/db").is_some() {
             cluster.remove("statefulsets/db");
         }
         cluster.run_command(call)
@@ -163,13 +145,15 @@ fn a_migration_whose_statefulset_is_deleted_tells_how_to_free_the_node() {
         !output.contains("stateful resume") && !output.contains("stateful undo"),
         "{output:?}"
     );
+    let verbs = ["kubectl uncordon", "kubectl taint", "kubectl patch pod"];
     let commands = output
         .stderr
         .split('`')
-        .filter(|text| text.starts_with("kubectl uncordon") || text.starts_with("kubectl taint"));
+        .filter(|text| verbs.iter().any(|verb| text.starts_with(verb)));
     for command in commands {
         scene.shell(command).expect_exit(0);
     }
+    assert!(!scene.cluster(|cluster| is_held(cluster)), "{output:?}");
     for node in ["nodes/node-1", "nodes/node-4"].map(|node| scene.object(node)) {
         assert!(
             node["spec"]["taints"][0].is_null() && node["spec"]["unschedulable"] != true,

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::cluster::Kubernetes;
 use crate::disks::scheduled_scene;
 use crate::exec::prints;
 use crate::fault::{Fault, When};
@@ -29,7 +30,10 @@ fn with_fast_class() -> Scene {
         "storageclasses",
         json!({"metadata": {"name": "fast"}, "reclaimPolicy": "Retain"}),
     );
-    scene.cluster(|cluster| cluster.pvc_races = 1);
+    scene.cluster(|cluster| {
+        cluster.kubernetes = Kubernetes::V1_29;
+        cluster.pvc_races = 1;
+    });
     scene
 }
 
@@ -48,6 +52,7 @@ fn result(scene: &Scene) -> Option<String> {
     })?;
     let node = scene.object("nodes/node-1")["spec"].to_string();
     let is_clean = scene.names("pods").len() == 3
+        && scene.object("pods/db-0")["metadata"]["finalizers"].is_null()
         && !node.contains("kubectl-stateful")
         && !node.contains("true");
     let spec = &scene.object("persistentvolumeclaims/data-db-0")["spec"];

@@ -1,15 +1,18 @@
 //! The nodes of a scene and their kubelets. If a node is off, its kubelet does not respond, and its
-//! pods stay terminating.
+//! pods stay terminating. Elsewhere a deleted pod ends at once, and stays only for its finalizers.
 
 use serde_json::{Value, json};
 
-use super::cluster::Cluster;
-use super::controllers::{START, name_of, pvcs_of};
+use super::cluster::{Cluster, finalizers_of};
+use super::controllers::{START, has_ended, name_of, pvcs_of};
 use super::volumes::DRIVER;
 
 /// An annotation on a node that is off. Its conditions do not show it yet: the control plane
 /// notices it after 40 s.
 const OFF: &str = "scenes/off";
+
+/// An annotation on a pod whose containers do not stop until it is removed.
+pub(crate) const SLOW_STOP: &str = "scenes/slow-stop";
 
 /// How the API server reports that it cannot connect to a kubelet.
 const NO_ROUTE: &str = "dial tcp 10.1.0.3:10250: connect: no route to host";
@@ -66,7 +69,9 @@ impl Cluster {
             json!({"status": {"conditions": [condition]}}),
         );
         for pod in self.names("pods", |pod| {
-            pod["spec"]["nodeName"] == node && pod["status"]["phase"] != "Pending"
+            pod["spec"]["nodeName"] == node
+                && pod["status"]["phase"] != "Pending"
+                && !has_ended(pod)
         }) {
             let condition = ready(if is_on { "True" } else { "False" });
             self.change(
@@ -79,6 +84,35 @@ impl Cluster {
     pub(crate) fn is_off(&self, node: &str) -> bool {
         self.find(&format!("nodes/{node}"))
             .is_some_and(|node| !node["metadata"]["annotations"][OFF].is_null())
+    }
+
+    /// Whether the kubelet of a deleted pod cannot report its end yet.
+    pub(crate) fn delays_stop(&self, pod: &Value) -> bool {
+        let node = pod["spec"]["nodeName"].as_str();
+        // Scenes add such a finalizer to keep a run waiting for a pod that still runs.
+        let is_kept_running = finalizers_of(pod)
+            .iter()
+            .any(|finalizer| finalizer.starts_with("example.com/"));
+        is_kept_running
+            || pod["metadata"]["annotations"][SLOW_STOP].is_string()
+            || node.is_some_and(|node| self.is_off(node))
+    }
+
+    /// Ends the containers of a terminating pod, and confirms its deletion.
+    pub(crate) fn stop_pod(&mut self, name: &str) {
+        let path = format!("pods/{name}");
+        let Some(pod) = self.find(&path) else {
+            return;
+        };
+        if self.delays_stop(pod) {
+            return;
+        }
+        if !has_ended(pod) {
+            let status = final_status(pod);
+            self.change(&path, json!({"status": status}));
+        }
+        // Without a finalizer, the pod may be gone already.
+        let _ = self.delete(&path, &Value::Null, 0);
     }
 
     /// Connects to the kubelet of a node.
@@ -113,7 +147,27 @@ impl Cluster {
         let own = self
             .all("pods")
             .into_iter()
-            .filter(|pod| pod["spec"]["nodeName"] == node);
+            .filter(|pod| pod["spec"]["nodeName"] == node && !has_ended(pod));
         json!({"pods": own.map(pod).collect::<Vec<_>>()})
     }
+}
+
+/// The status of a pod that was deleted.
+fn final_status(pod: &Value) -> Value {
+    if pod["status"]["phase"] != "Running" {
+        return json!({"phase": "Failed"});
+    }
+    let mut containers = pod["status"]["containerStatuses"].clone();
+    for container in containers.as_array_mut().into_iter().flatten() {
+        let end = json!({"exitCode": 0, "reason": "Completed", "finishedAt": START});
+        container["state"] = json!({"terminated": end});
+        container["ready"] = json!(false);
+    }
+    let unready = json!({
+        "type": "Ready",
+        "status": "False",
+        "reason": "PodCompleted",
+        "lastTransitionTime": START,
+    });
+    json!({"phase": "Succeeded", "containerStatuses": containers, "conditions": [unready]})
 }

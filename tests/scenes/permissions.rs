@@ -124,6 +124,11 @@ fn generate_both(name: &str, others: &[&str], required: &BTreeSet<Permission>) {
     generate(&format!("{name}-cluster"), &cluster_role);
 }
 
+/// `status` and `promote` ask whether the user has this permission, and also work without it.
+fn only_reviewed() -> BTreeSet<Permission> {
+    BTreeSet::from([Permission::new("patch", "", "persistentvolumes", "")])
+}
+
 /// The roles for `status`.
 const STATUS: [&str; 2] = ["status", "status-cluster"];
 
@@ -140,7 +145,7 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     );
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["report", "db"]).expect_exit(0);
-    generate_both("status", &[], &scene.permissions());
+    generate_both("status", &[], &(&scene.permissions() - &only_reviewed()));
 }
 
 #[test]
@@ -164,13 +169,13 @@ fn the_roles_to_apply_combine_the_documented_ones() {
         file,
         "operate",
         &roles(
-            "status change journal scale-down promote restart resize snapshots failover copy \
-             migrate",
+            "status change preflight journal scale-down promote restart resize snapshots failover \
+             copy migrate",
         ),
     );
     let mut cluster = roles(
         "status-cluster snapshots-cluster failover-cluster copy-cluster migrate-cluster \
-         migrate-off",
+         migrate-off preflight-cluster",
     );
     // For `cleanup`, which has no role of its own.
     cluster.insert(Permission::new("delete", "", "persistentvolumes", ""));
@@ -241,7 +246,8 @@ fn scale_down_needs_exactly_the_documented_roles() {
     generate("scale-down", &on(&["statefulsets/scale"]));
     generate(
         "change",
-        &(&scene.permissions() - &documented(&[&STATUS[..], &["journal", "scale-down"]].concat())),
+        &(&scene.permissions()
+            - &documented(&[&STATUS[..], &["journal", "scale-down", "preflight"]].concat())),
     );
 }
 
@@ -265,7 +271,10 @@ fn switchovers_need_exactly_the_documented_role() {
             json!({"metadata": {"labels": {"role": role}}}),
         );
     }
-    let required = checked_permissions(&scene, "kubectl stateful promote db --to db-1");
+    let checked = checked_permissions(&scene, "kubectl stateful promote db --to db-1");
+    let mut required = &checked - &only_reviewed();
+    // After two restarts, the pod of the old primary is replaced to avoid the kubelet's back-off.
+    required.insert(Permission::new("delete", "", "pods", ""));
     generate("promote", &(&required - &documented(&CHANGE)));
 }
 
@@ -296,6 +305,17 @@ fn resizes_and_snapshots_need_exactly_the_documented_roles() {
     crate::resize::add_snapshot_class(&scene);
     let required = checked_permissions(&scene, "kubectl stateful resize q --size 20Gi --snapshot");
     generate_both("snapshots", &[&CHANGE[..], &["resize"]].concat(), &required);
+}
+
+#[test]
+fn the_preflight_uses_exactly_the_documented_role() {
+    let required = |dry_run: &str| {
+        let scene = postgres();
+        scene.run(&["restart", "db-2", dry_run]).expect_exit(0);
+        scene.permissions()
+    };
+    let additional = &required("--dry-run=server") - &required("--dry-run=client");
+    generate("preflight", &(&additional - &documented(&CHANGE)));
 }
 
 /// The roles that all changes need.

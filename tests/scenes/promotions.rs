@@ -10,7 +10,7 @@ use crate::recorded;
 use crate::routes::add_write_service;
 use crate::scene::Scene;
 use crate::scene::steps_of;
-use kubectl_stateful::model::{FENCE_LABEL, FENCED_UID};
+use kubectl_stateful::model::{FENCE_LABEL, KEEPER_LABEL, keeper_name};
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a
 /// switchover needs exist.
@@ -50,21 +50,33 @@ pub(crate) fn set_not_ready(scene: &Scene, node: &str) {
     );
 }
 
+/// Binds the PV of a member to a PVC that keeps it, as a failover does.
 pub(crate) fn fence(scene: &Scene, member: &str) {
     let claim = scene.object(&format!("persistentvolumeclaims/data-{member}"));
-    let spec = json!({"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}});
-    let volume = format!(
-        "persistentvolumes/{}",
-        claim["spec"]["volumeName"].as_str().unwrap()
-    );
+    let volume = claim["spec"]["volumeName"].as_str().unwrap();
+    let keeper = keeper_name(&format!("data-{member}"), volume);
+    let path = format!("persistentvolumes/{volume}");
+    let spec = json!({
+        "persistentVolumeReclaimPolicy": "Retain",
+        "claimRef": {"name": keeper, "uid": null},
+    });
     scene.patch(
-        &volume,
+        &path,
         json!({"metadata": {"labels": {FENCE_LABEL: "Delete"}}, "spec": spec}),
+    );
+    let labels = json!({KEEPER_LABEL: scene.object(&path)["metadata"]["uid"]});
+    let metadata = json!({"name": keeper, "labels": labels});
+    scene.add(
+        "persistentvolumeclaims",
+        json!({"metadata": metadata, "spec": claim["spec"]}),
     );
 }
 
+/// What a run reports instead of stopping, while writes are paused.
+pub(crate) const TIMEOUT_IGNORED: &str = "--timeout has expired, but the pause must end first";
+
 /// Kills a command when it reports a text.
-fn kill_at(scene: &Scene, args: &[&str], text: &str) {
+pub(crate) fn kill_at(scene: &Scene, args: &[&str], text: &str) {
     let running = scene.start(args);
     running.wait_for_text(text);
     running.signal("KILL");
@@ -111,12 +123,20 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
             .contains("db-0 does not")
     );
     assert!(run(&["undo"]).expect_exit(4).contains(RISK));
-    run(&["undo", "--allow", "unknown-role"]).expect_exit(5);
+    let start_with_override = |command| {
+        let flags = ["--yes", "--allow", "unknown-role", "--timeout", "100ms"];
+        kill_at(
+            &scene,
+            &[&[command, "db"][..], &flags].concat(),
+            TIMEOUT_IGNORED,
+        );
+    };
+    start_with_override("undo");
     assert!(
         run(&["resume"]).expect_exit(4).contains(RISK),
         "the undo is resumed"
     );
-    run(&["resume", "--allow", "unknown-role"]).expect_exit(5);
+    start_with_override("resume");
 }
 
 #[test]
@@ -166,7 +186,7 @@ fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measureme
     let scene = postgres();
     scene.exec(|cluster, call| {
         let is_fenced =
-            cluster.volume_of("data-db-0").unwrap()["spec"]["claimRef"]["uid"] == FENCED_UID;
+            cluster.volume_of("data-db-0").unwrap()["metadata"]["labels"][FENCE_LABEL].is_string();
         if is_fenced && cluster.find("pods/db-0").is_some() {
             cluster.delete_pod_permanently("db", 0);
         }
@@ -206,7 +226,7 @@ fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
         let journals = scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string());
         journals.matches("began").count() == 2
     };
-    let scene = (4..20).map(killed).find(is_journaled).unwrap();
+    let scene = (4..30).map(killed).find(is_journaled).unwrap();
     assert!(
         scene
             .changes()
@@ -250,9 +270,11 @@ fn roles_are_checked_again_after_the_prompt() {
         );
         scene.exec(|_, call| postgres_answer(call, &[0]));
         if command == "resume" {
-            scene
-                .run(&["undo", "db", "--yes", "--timeout", "100ms"])
-                .expect_exit(5);
+            kill_at(
+                &scene,
+                &["undo", "db", "--yes", "--timeout", "100ms"],
+                TIMEOUT_IGNORED,
+            );
         }
         let running = scene.start_on_terminal(&[command, "db", "--timeout", "100ms"]);
         running.wait_for_text(question);

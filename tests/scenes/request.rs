@@ -111,6 +111,10 @@ impl ApiRequest {
             {
                 Some(Patch::Merge(self.body.clone()))
             }
+            "application/strategic-merge-patch+json" => {
+                let removed = &self.body["metadata"]["$deleteFromPrimitiveList/finalizers"];
+                Some(Patch::RemoveFinalizers(removed.as_array()?.clone()))
+            }
             "application/json-patch+json" => {
                 let operations = self.body.as_array()?;
                 let is_known = |one: &Value| one["op"] == "test" || one["op"] == "replace";

@@ -235,7 +235,7 @@ fn an_exchange_is_refused_if_the_primary_could_not_start_with_the_other_volumes(
     refused(
         "persistentvolumes/VOLUME",
         json!({"spec": {"capacity": {"storage": "1Mi"}}}),
-        "stateful resize db --size",
+        "has 1Mi, and the primary asks for 1Gi",
     );
     refused(
         "persistentvolumeclaims/data-db-1",
@@ -261,7 +261,7 @@ fn an_exchange_leaves_the_candidate_fenced_if_the_node_of_the_primary_is_cordone
 }
 
 #[test]
-fn data_on_a_plain_pvc_is_not_exchanged() {
+fn data_on_a_pvc_of_all_members_is_not_exchanged() {
     let scene = without_write_service(postgres());
     let mut containers =
         scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
@@ -279,7 +279,7 @@ fn data_on_a_plain_pvc_is_not_exchanged() {
         .run(&["promote", "db", "--to", "1", "--yes"])
         .expect_exit(4);
     assert!(
-        refused.contains("is on pvc/own, which is from no volumeClaimTemplate"),
+        refused.contains("is on pvc/own, which is shared"),
         "{refused:?}"
     );
     assert_eq!(scene.changes(), [""; 0]);

@@ -12,7 +12,7 @@ use super::cluster::Cluster;
 use super::exec::{Answer, Call};
 use super::fault::{Fault, PlannedFault};
 use super::nodes::ARCHITECTURE;
-use super::program::{Home, PROGRAM, require_program};
+use super::program::{Home, PROGRAM, kubeconfig, require_program};
 use super::request::{ApiRequest, Permission};
 use super::running::{Output, Running};
 use super::server::{Server, ServerState};
@@ -50,6 +50,7 @@ impl Scene {
             fault: None,
             kill_when: None,
             is_frozen: false,
+            token: None,
         }));
         let server = Server::start(&state, 0);
         let home = Home::at(&format!("http://127.0.0.1:{}", server.port));
@@ -180,6 +181,11 @@ impl Scene {
         self.program = self.home.path("own/kubectl-stateful");
     }
 
+    /// Runs another build of the program from now on.
+    pub(crate) fn use_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Runs the program until it exits.
     #[track_caller]
     pub(crate) fn run(&self, args: &[&str]) -> Output {
@@ -234,6 +240,16 @@ impl Scene {
     pub(crate) fn run_suggestion(&self, finding: &Value) {
         self.shell(crate::report::suggestion(finding))
             .expect_exit(0);
+    }
+
+    /// Writes a token into the kubeconfig, and makes the API server reject all others.
+    pub(crate) fn renew_token(&self, token: &str) {
+        let server = format!("http://127.0.0.1:{}", self.server.lock().unwrap().port);
+        self.home.file(
+            ".kube/config",
+            kubeconfig(&server, &format!("{{token: {token}}}")),
+        );
+        self.state().token = Some(token.to_owned());
     }
 
     /// Stops the API server until `during` returns.

@@ -1,20 +1,16 @@
-//! The controllers that a migration depends on, for scenes that set [`Cluster::has_scheduler`]:
+//! The scheduler and the kubelets, for scenes that set [`Cluster::has_scheduler`]. These also get
+//! the controllers of `binding.rs`.
 //!
 //! - The scheduler observes readiness, cordons, taints, the nodes of volumes and terminating PVCs.
 //!   A node fits one pod that requests CPU.
-//! - The anti-affinity of a pod against the name of another one keeps that off all nodes.
-//! - PVCs are bound to the PVs that are reserved for them, else to available static ones, else to
-//!   new ones on the node of their pod.
-//! - A PVC stays terminating while a scheduled pod uses it. Its PV is then released, and deleted if
-//!   its policy says so.
-//! - Pods start at once, unless their node is off or their PVC is terminating.
+//! - A PVC without a PV gets an available static one, else an empty one on the node of its pod.
+//! - Pods start at once, unless their node is off, or a PVC is terminating or not bound.
 
 use serde_json::{Value, json};
 
+use super::binding::PROVISIONED_BY;
 use super::cluster::{Cluster, is_terminating};
-use super::controllers::{START, name_of, pvcs_of};
-
-const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+use super::controllers::{START, has_ended, name_of, pvcs_of};
 
 fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
@@ -44,33 +40,8 @@ pub(crate) fn local_volume(name: &str, node: &str, policy: &str) -> Value {
 }
 
 impl Cluster {
-    fn cloned(&self, resource: &str) -> Vec<Value> {
-        self.all(resource).into_iter().cloned().collect()
-    }
-
-    fn claim(&self, name: &str) -> Option<&Value> {
-        self.find(&format!("persistentvolumeclaims/{name}"))
-    }
-
-    /// The PV of a PVC.
-    pub(crate) fn volume_of(&self, claim: &str) -> Option<&Value> {
-        self.find(&format!(
-            "persistentvolumes/{}",
-            self.claim(claim)?["spec"]["volumeName"].as_str()?
-        ))
-    }
-
-    /// Runs the volume controllers, the scheduler and the kubelets once.
+    /// Runs the scheduler and the kubelets once.
     pub(crate) fn schedule(&mut self) {
-        for claim in self.names("persistentvolumeclaims", is_terminating) {
-            self.remove(&format!("persistentvolumeclaims/{claim}"));
-        }
-        self.cloned("persistentvolumeclaims")
-            .iter()
-            .for_each(|claim| self.sync_claim(claim));
-        self.cloned("persistentvolumes")
-            .iter()
-            .for_each(|volume| self.sync_volume(volume));
         let mut pods = self.cloned("pods");
         pods.sort_by_key(|pod| {
             pod["metadata"]["uid"]
@@ -85,78 +56,6 @@ impl Cluster {
         }
     }
 
-    fn sync_claim(&mut self, claim: &Value) {
-        let (name, uid) = (name_of(claim), &claim["metadata"]["uid"]);
-        let path = format!("persistentvolumeclaims/{name}");
-        if claim["status"]["phase"] == "Bound" {
-            if self
-                .volume_of(name)
-                .is_none_or(|volume| volume["spec"]["claimRef"]["uid"] != *uid)
-            {
-                self.change(&path, json!({"status": {"phase": "Lost"}}));
-            }
-            return;
-        }
-        if let Some(own) = self
-            .volume_of(name)
-            .filter(|volume| volume["spec"]["claimRef"]["uid"] == *uid)
-        {
-            let own = name_of(own).to_owned();
-            return self.bind(claim, &own);
-        }
-        let is_reserved = |volume: &&Value| {
-            let (reference, wanted) = (&volume["spec"]["claimRef"], &claim["spec"]["volumeName"]);
-            reference["name"] == name
-                && reference["uid"].is_null()
-                && (wanted.is_null() || wanted == name_of(volume))
-        };
-        let reserved = self
-            .all("persistentvolumes")
-            .into_iter()
-            .find(is_reserved)
-            .filter(|_| claim["status"]["phase"] != "Lost");
-        if let Some(volume) = reserved.map(|volume| name_of(volume).to_owned()) {
-            self.bind(claim, &volume);
-        }
-    }
-
-    fn bind(&mut self, claim: &Value, volume: &str) {
-        let reference = json!({
-            "name": name_of(claim),
-            "namespace": self.namespace,
-            "uid": claim["metadata"]["uid"],
-        });
-        self.change(
-            &format!("persistentvolumes/{volume}"),
-            json!({"spec": {"claimRef": reference}, "status": {"phase": "Bound"}}),
-        );
-        let bound = json!({
-            "spec": {"volumeName": volume},
-            "status": {"phase": "Bound", "capacity": claim["spec"]["resources"]["requests"]},
-        });
-        self.change(&format!("persistentvolumeclaims/{}", name_of(claim)), bound);
-    }
-
-    fn sync_volume(&mut self, volume: &Value) {
-        let (path, reference) = (
-            format!("persistentvolumes/{}", name_of(volume)),
-            &volume["spec"]["claimRef"],
-        );
-        let claim = reference["name"].as_str().and_then(|name| self.claim(name));
-        let phase = if reference["uid"].is_null() {
-            "Available"
-        } else if claim.is_some_and(|claim| claim["metadata"]["uid"] == reference["uid"]) {
-            return;
-        } else if volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain" {
-            "Released"
-        } else if volume["metadata"]["annotations"][PROVISIONED_BY].is_null() {
-            "Failed"
-        } else {
-            return self.remove(&path);
-        };
-        self.change(&path, json!({"status": {"phase": phase}}));
-    }
-
     fn fits(&self, pod: &Value, node: &Value) -> bool {
         let name = name_of(node);
         let is_tolerated = |taint: &Value| {
@@ -169,10 +68,9 @@ impl Cluster {
             elements(&pod["spec"]["containers"])
                 .any(|one| one["resources"]["requests"]["cpu"] == "1")
         };
-        let is_full = self
-            .all("pods")
-            .into_iter()
-            .any(|other| other["spec"]["nodeName"] == name && needs_cpu(other));
+        let is_full = self.all("pods").into_iter().any(|other| {
+            other["spec"]["nodeName"] == name && needs_cpu(other) && !has_ended(other)
+        });
         let can_mount = |claim: &str| match self.claim(claim).filter(|claim| !is_terminating(claim))
         {
             Some(found) if found["spec"]["volumeName"].is_null() => true,
@@ -184,33 +82,27 @@ impl Cluster {
             }
             None => false,
         };
-        let repels_pod = |other: &Value| {
-            let selector =
-                &other["spec"]["affinity"]["podAntiAffinity"][required][0]["labelSelector"];
-            selector["matchLabels"]["statefulset.kubernetes.io/pod-name"] == name_of(pod)
-        };
         node["status"]["conditions"][0]["status"] == "True"
             && node["spec"]["unschedulable"] != true
             && elements(&node["spec"]["taints"]).all(is_tolerated)
-            && !self.all("pods").into_iter().any(repels_pod)
             && (pinned.is_null() || pinned == name)
             && !(needs_cpu(pod) && is_full)
             && pvcs_of(pod).all(can_mount)
     }
 
-    fn misses_binding(&mut self, pod: &Value) -> bool {
-        let missed = self
-            .missed_binding
-            .clone()
-            .filter(|(name, _)| pvcs_of(pod).any(|claim| claim == *name));
-        let Some((name, seen)) = missed else {
-            return false;
-        };
-        let version = self
-            .claim(name)
-            .map(|claim| claim["metadata"]["resourceVersion"].clone());
-        self.missed_binding = (seen.is_none() || seen == version).then_some((name, version));
-        self.missed_binding.is_some()
+    /// Creates an empty PV for a PVC, and returns its name.
+    fn provision(&mut self, claim: &Value, node: &str) -> String {
+        let name = format!("pvc-{}", claim["metadata"]["uid"].as_str().unwrap());
+        let mut volume = local_volume(&name, node, "Delete");
+        volume["metadata"]["annotations"] = json!({PROVISIONED_BY: "rancher.io/local-path"});
+        if let Some(class) = claim["spec"].get("storageClassName") {
+            volume["spec"]["storageClassName"] = class.clone();
+        }
+        if let Some(size) = claim["spec"]["resources"].get("requests") {
+            volume["spec"]["capacity"] = size.clone();
+        }
+        self.make("persistentvolumes", volume);
+        name
     }
 
     fn assign_node(&mut self, pod: &Value) {
@@ -227,15 +119,6 @@ impl Cluster {
             return;
         };
         let node = name_of(node).to_owned();
-        if self.misses_binding(pod) {
-            let message =
-                "0/4 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
-            let refused = json!({"type": "PodScheduled", "status": "False", "message": message});
-            return self.change(
-                &format!("pods/{}", name_of(pod)),
-                json!({"status": {"conditions": [refused]}}),
-            );
-        }
         let unbound = pvcs_of(pod)
             .filter_map(|claim| self.claim(claim))
             .filter(|claim| claim["spec"]["volumeName"].is_null());
@@ -245,14 +128,7 @@ impl Cluster {
             let volume = self
                 .names("persistentvolumes", is_free)
                 .pop()
-                .unwrap_or_else(|| {
-                    let name = format!("pvc-{}", claim["metadata"]["uid"].as_str().unwrap());
-                    let mut volume = local_volume(&name, &node, "Delete");
-                    volume["metadata"]["annotations"] =
-                        json!({PROVISIONED_BY: "rancher.io/local-path"});
-                    self.make("persistentvolumes", volume);
-                    name
-                });
+                .unwrap_or_else(|| self.provision(&claim, &node));
             self.bind(&claim, &volume);
         }
         self.change(
@@ -264,7 +140,7 @@ impl Cluster {
     fn start(&mut self, pod: &Value, node: &str) {
         let can_mount = pvcs_of(pod).all(|claim| {
             self.claim(claim)
-                .is_some_and(|claim| !is_terminating(claim))
+                .is_some_and(|claim| !is_terminating(claim) && claim["status"]["phase"] == "Bound")
         });
         if pod["status"]["phase"]
             .as_str()

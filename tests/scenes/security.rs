@@ -33,7 +33,7 @@ fn forge(scene: &Scene, effect: &Value, change: impl FnOnce(&mut Value)) {
         "limit": 1,
     });
     let mut plan = json!({
-        "format": 3,
+        "format": 4,
         "id": ID,
         "madeAt": "2026-01-01T00:00:00Z",
         "goal": "cleanup",
@@ -279,7 +279,7 @@ fn a_journal_of_another_statefulset_cluster_or_version_is_refused_and_writes_no_
             json!("20260101-000000-001"),
             "it has run 20260101-000000-001",
         ),
-        ("/format", json!(4), "the journal has format 4"),
+        ("/format", json!(5), "the journal has format 5"),
         ("/phases", json!(null), "cannot read the journal"),
         (
             "/goal",

@@ -10,7 +10,7 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{
-    CONNECTION, CONTENT_TYPE, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
+    AUTHORIZATION, CONNECTION, CONTENT_TYPE, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
     SEC_WEBSOCKET_PROTOCOL, UPGRADE,
 };
 use hyper::{Method, Request, Response, StatusCode, service::service_fn};
@@ -45,6 +45,8 @@ pub(crate) struct ServerState {
     pub(crate) kill_when: Option<KillCondition>,
     /// Whether requests wait.
     pub(crate) is_frozen: bool,
+    /// The only token that is accepted, if one is required.
+    pub(crate) token: Option<String>,
 }
 
 /// A running server. It stops when this is dropped.
@@ -131,6 +133,17 @@ async fn answer(
     let request = ApiRequest::new(&parts, &body);
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    let token = state.lock().unwrap().token.clone();
+    if let Some(token) = token
+        && parts
+            .headers
+            .get(AUTHORIZATION)
+            .is_none_or(|sent| !sent.as_bytes().ends_with(token.as_bytes()))
+    {
+        return Ok(reply(
+            &ApiError::new(401, "Unauthorized", "Unauthorized").into(),
+        ));
     }
     let fault = state.lock().unwrap().inject_fault(&request);
     match fault {
@@ -297,6 +310,10 @@ impl ServerState {
         if let Err(why) = self.cluster.dial(node.unwrap_or_default()) {
             return Some(unreachable(why));
         }
+        let found = self.cluster.find(&format!("pods/{pod}"));
+        if found.is_some_and(super::controllers::has_ended) {
+            return Some(unreachable("container not found"));
+        }
         let (argv, stdin) = restore_command(request.parameters("command"), stdin);
         let call = Call {
             pod,
@@ -312,10 +329,11 @@ impl ServerState {
         if call.reads_log_file() {
             return prints(self.cluster.log_file);
         }
-        // Every image of a scene has a shell, unless the scene says otherwise.
+        // Every image of a scene has a shell and no SELinux level, unless the scene says otherwise.
         let is_shell_test = call.args().ends_with(&["sh", "-c", ":"]);
-        let answer =
-            (self.exec)(&mut self.cluster, &call).or_else(|| prints("").filter(|_| is_shell_test));
+        let reads_selinux_level = call.args() == ["cat", "/proc/self/attr/current"];
+        let answer = (self.exec)(&mut self.cluster, &call)
+            .or_else(|| prints("").filter(|_| is_shell_test || reads_selinux_level));
         if answer.is_none() {
             self.unexpected.push(format!(
                 "command {:?} in {} with input {:?}",
@@ -426,6 +444,9 @@ fn scale(set: &Value) -> Value {
 }
 
 fn check_eviction(cluster: &Cluster, pod: &Value) -> Result<(), ApiError> {
+    if super::cluster::is_terminating(pod) {
+        return Ok(());
+    }
     match cluster.pdbs_of(pod).as_slice() {
         [] => Ok(()),
         [pdb] if pdb["status"]["disruptionsAllowed"] != json!(0) => Ok(()),

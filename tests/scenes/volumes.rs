@@ -5,11 +5,12 @@
 //! - A PV is deleted together with its PVC. With the policy `Retain` it is Released.
 //! - A PVC of a class with the parameter `expansion` grows `online`, only at its next `mount`, or
 //!   `never`.
-//! - PVCs that the program creates stay pending: their provisioner does not respond.
+//! - PVCs that the program creates stay pending: their provisioner does not respond. Those for a
+//!   fenced PV are bound (`binding.rs`).
 
-use kubectl_stateful::model::FENCE_LABEL;
 use serde_json::{Value, json};
 
+use super::binding::BIND_COMPLETED;
 use super::cluster::Cluster;
 use super::controllers::{START, name_of, pvcs_of};
 
@@ -25,7 +26,11 @@ impl Cluster {
         }
         let requested = &template["spec"];
         let size = &requested["resources"]["requests"];
-        let metadata = json!({"name": name, "labels": set["spec"]["selector"]["matchLabels"]});
+        let metadata = json!({
+            "name": name,
+            "labels": set["spec"]["selector"]["matchLabels"],
+            "annotations": {BIND_COMPLETED: "yes"},
+        });
         let status = json!({"phase": "Bound", "capacity": size});
         let pvc = self.make(
             "persistentvolumeclaims",
@@ -126,30 +131,6 @@ impl Cluster {
             self.change(
                 &format!("persistentvolumeclaims/{}", name_of(&pvc)),
                 json!({"status": status}),
-            );
-        }
-    }
-
-    /// A PVC with a fenced PV is bound only while that PV refers to it.
-    pub(crate) fn bind_fenced_volumes(&mut self) {
-        for name in self.names("persistentvolumeclaims", |_| true) {
-            let path = format!("persistentvolumeclaims/{name}");
-            let fenced = self
-                .volume_of(&name)
-                .filter(|volume| volume["metadata"]["labels"][FENCE_LABEL].is_string());
-            let Some((volume, claim)) = fenced.zip(self.find(&path)) else {
-                continue;
-            };
-            let is_bound = volume["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"];
-            if is_bound {
-                self.change(
-                    &format!("persistentvolumes/{}", name_of(volume)),
-                    json!({"status": {"phase": "Bound"}}),
-                );
-            }
-            self.change(
-                &path,
-                json!({"status": {"phase": if is_bound { "Bound" } else { "Lost" }}}),
             );
         }
     }

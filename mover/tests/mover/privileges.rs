@@ -1,11 +1,12 @@
 //! Full disks, files of other users, mount points.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
+use kubectl_stateful_mover::request::TakeOwnership;
 
 use crate::support::compare::{allocated, assert_equal};
 use crate::support::disk::{Disk, run};
@@ -206,6 +207,37 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
         (FaultKind::Permission, true),
         "{message}"
     );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn without_root_mount_points_get_the_own_user_and_other_files_only_on_request() {
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    let source = pair.source.join("sub-path");
+    let target = pair.target.join("sub-path");
+    let copied = |name: &str| {
+        let found = fs::metadata(target.join(name)).unwrap();
+        (found.uid(), found.gid(), found.mode() & 0o7777)
+    };
+    let write_as_root = |name: &str, content: &str, mode: u32| {
+        fs::write(source.join(name), content).unwrap();
+        fs::set_permissions(source.join(name), fs::Permissions::from_mode(mode)).unwrap();
+    };
+    fs::create_dir(&source).unwrap();
+    fs::set_permissions(&source, fs::Permissions::from_mode(0o2777)).unwrap();
+    write_as_root("mounted.conf", "", 0o644);
+    pair.live().unwrap();
+    pair.last().unwrap();
+    assert_eq!(copied("."), (NOBODY, NOBODY, 0o2777));
+    assert_eq!(copied("mounted.conf"), (NOBODY, NOBODY, 0o644));
+
+    write_as_root("program", "text", 0o4755);
+    assert_eq!(pair.live().unwrap_err().0, FaultKind::Permission);
+    pair.take_ownership = TakeOwnership::All;
+    pair.last().unwrap();
+    assert_eq!(copied("program"), (NOBODY, NOBODY, 0o755));
+    assert_eq!(fs::read(target.join("program")).unwrap(), b"text");
 }
 
 #[test]

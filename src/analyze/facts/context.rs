@@ -154,10 +154,15 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether it cannot start, because it may be a former primary.
     pub(crate) fn is_fenced(&self) -> bool {
-        self.claims
-            .iter()
-            .filter_map(|pvc| pvc.volume)
-            .any(Volume::is_fenced)
+        self.pod.is_some_and(Pod::is_fenced) || self.has_fenced_volumes()
+    }
+
+    /// Whether its volumes were taken from it, which only a user who may patch PVs can revert.
+    pub(crate) fn has_fenced_volumes(&self) -> bool {
+        self.claims.iter().any(|pvc| match pvc.volume {
+            Some(volume) => volume.is_fenced(),
+            None => pvc.claim.is_some_and(|claim| claim.is_fenced),
+        })
     }
 
     /// The name of the node that one of its volumes is pinned to.
@@ -249,13 +254,14 @@ impl<'a> SetContext<'a> {
         })
     }
 
-    /// Whether a process is changing it now.
+    /// Whether a process is changing it now. One that has paused writes may have died with its
+    /// lock, so nothing is excused for it.
     pub(crate) fn has_active_run(&self) -> bool {
-        self.index
-            .runs()
-            .into_iter()
-            .flatten()
-            .any(|run| run.workload == self.workload.meta.uid && run.state == RunState::Running)
+        self.index.runs().into_iter().flatten().any(|run| {
+            run.workload == self.workload.meta.uid
+                && run.state == RunState::Running
+                && run.write_pause.is_none()
+        })
     }
 
     pub(crate) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {
@@ -374,6 +380,14 @@ impl<'a> SetContext<'a> {
         for (_, claim) in pod.iter().flat_map(|pod| &pod.claims) {
             if !names.iter().any(|(_, name)| name == claim) {
                 names.push((None, claim.clone()));
+            }
+        }
+        // A member without a pod still has its plain PVCs, which may be fenced.
+        if pod.is_none() && templates.is_empty() {
+            for (_, claim) in self.workload.claims_of(pod_name) {
+                if self.index.claim(self.namespace(), &claim).is_some() {
+                    names.push((None, ClaimName(claim)));
+                }
             }
         }
         names

@@ -6,9 +6,9 @@ use itertools::Itertools;
 
 use super::reach::{NodeAccess, NodeIndex};
 use crate::model::{
-    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, NetworkPolicy, Node,
-    Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot, StorageClass,
-    UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
+    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, KEEPER_LABEL, Meta,
+    NetworkPolicy, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot,
+    StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
 };
 
 /// Namespace and name.
@@ -29,6 +29,7 @@ pub(crate) struct Index<'a> {
     claim_users: Named<'a, Vec<&'a Pod>>,
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
+    volumes_at: HashMap<&'a str, Vec<&'a Volume>>,
     retained: HashMap<&'a str, Vec<&'a Volume>>,
     attachments: HashMap<&'a str, Vec<&'a Attachment>>,
     classes: HashMap<&'a str, &'a StorageClass>,
@@ -118,6 +119,12 @@ impl<'a> Index<'a> {
                 let claim = volume.claim.as_ref()?;
                 Some(((claim.namespace.as_str(), claim.name.as_str()), volume))
             })),
+            volumes_at: snapshot
+                .volumes
+                .iter()
+                .filter(|volume| !volume.location.is_empty())
+                .map(|volume| (volume.location.as_str(), volume))
+                .into_group_map(),
             retained: snapshot
                 .volumes
                 .iter()
@@ -273,6 +280,11 @@ impl<'a> Index<'a> {
     /// The PVs whose `claimRef` names this PVC, regardless of the PVC's `volumeName`.
     pub(crate) fn volumes_of(&self, namespace: &str, claim: &str) -> &[&'a Volume] {
         lookup(&self.volumes_of, namespace, claim)
+    }
+
+    /// The PVs with this [`Volume::location`], on any node.
+    pub(crate) fn volumes_at(&self, location: &str) -> &[&'a Volume] {
+        self.volumes_at.get(location).map_or(&[], Vec::as_slice)
     }
 
     /// All PVs.
@@ -483,6 +495,9 @@ fn is_controlled_by(pod: &Pod, workload: &Workload) -> bool {
 }
 
 fn claim_stem(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {
+    if claim.meta.labels.contains_key(KEEPER_LABEL) {
+        return None;
+    }
     let (stem, ordinal) = claim.meta.name.rsplit_once('-')?;
     Some((
         (claim.meta.namespace.as_str(), stem),

@@ -204,7 +204,7 @@ impl SafetyCheck<'_, '_> {
             let is_blocked =
                 nodes.peek().is_some() && nodes.all(|node| reach::blocking_run(node).is_some());
             let why = match self.context.index.node_access(volume) {
-                NodeAccess::Available if is_blocked => "is tainted by a migration or a failover",
+                NodeAccess::Available if is_blocked => "is tainted by a migration",
                 NodeAccess::Available => continue,
                 NodeAccess::Gone => "does not exist",
                 NodeAccess::NotReady(_) => "is NotReady",

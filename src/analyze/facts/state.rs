@@ -1,7 +1,7 @@
 //! The state of a pod, with the reason that the scheduler, the kubelet or the container reports.
 
 use super::PodState;
-use crate::model::{ContainerState, End, Node, Phase, Pod};
+use crate::model::{Answer, ContainerState, End, Node, Phase, Pod, Resource, Snapshot};
 use crate::phrase;
 
 /// No findings for pods younger than this: every start passes through states that would be errors
@@ -21,6 +21,9 @@ pub(crate) const PATIENCE_SECONDS: i64 = 30 * 60;
 /// A pod that is not ready for so long counts as broken, not as starting.
 const BROKEN_SECONDS: i64 = 300;
 
+/// A kubelet that works has stopped a pod this long after its grace period.
+const KUBELET_STOP_SECONDS: i64 = 60;
+
 pub(crate) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
     if pod.meta.deleting.is_some() {
         return PodState::Terminating;
@@ -35,6 +38,36 @@ pub(crate) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
         ),
         _ => PodState::NotReady(not_ready_reason(pod, node)),
     }
+}
+
+/// Whether a pod shows that its node is down. False if the Nodes were read, which show it better.
+///
+/// A wrong "no" makes a plan wait for the kubelet to stop the pod, and that wait turns the answer
+/// into "yes". A wrong "yes" makes a plan ask whether the node is off.
+pub(crate) fn is_kubelet_silent(snapshot: &Snapshot, pod: &Pod) -> bool {
+    let has_ended = matches!(pod.phase.as_str(), "Succeeded" | "Failed");
+    if snapshot.has_read(Resource::Nodes) || pod.node.is_none() || has_ended {
+        return false;
+    }
+    if let Some(deadline) = pod.meta.deleting
+        && snapshot.taken_at.duration_since(deadline).as_secs() > KUBELET_STOP_SECONDS
+    {
+        return true;
+    }
+
+    let has_run_a_probe = snapshot.probes.iter().any(|output| {
+        output.pod_uid == pod.meta.uid && matches!(output.answer, Answer::Ended { .. })
+    });
+    if has_run_a_probe {
+        return false;
+    }
+
+    // The node controller changes only this condition (`MarkPodsNotReady`). A kubelet gives a
+    // reason, such as `ContainersNotReady`.
+    // https://github.com/kubernetes/kubernetes/blob/master/pkg/controller/util/node/controller_utils.go
+    pod.condition("Ready").is_some_and(|ready| {
+        ready.status != "True" && matches!(ready.reason.as_str(), "" | "NodeNotReady")
+    })
 }
 
 /// Why a pod counts as broken rather than as starting, if it does.

@@ -47,6 +47,13 @@ pub(crate) fn describe(
             safe_to_stop: NONE_SAFE.to_owned(),
         };
     }
+    let mut findings = sets.iter().flat_map(|set| &set.findings);
+    if let Some(outage) = findings.find(|finding| finding.code == Code::WritesDown) {
+        return Assessment {
+            alarm: Some(outage.predicate.to_uppercase()),
+            safe_to_stop: safe_pods(rows),
+        };
+    }
     let alarm = match &replication.leadership {
         Leadership::Several(primaries) if primaries.len() == 2 => Some("TWO PRIMARIES".to_owned()),
         Leadership::Several(primaries) => Some(format!("{} PRIMARIES", primaries.len())),

@@ -211,9 +211,7 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     fn direct(&self, finding: &Finding) -> Explanation<'s> {
         let nearest = match self.database.ordinal_about(&finding.subject) {
-            Some((set, ordinal)) => self
-                .of_gated_pod(finding)
-                .or_else(|| self.of_ordinal(finding, set, ordinal)),
+            Some((set, ordinal)) => self.of_ordinal(finding, set, ordinal),
             None => self.of_database(finding),
         };
         nearest.or_else(|| self.of_connection(finding).map(|cause| vec![cause]))
@@ -300,17 +298,6 @@ impl<'s, 'a> Causes<'s, 'a> {
         }
     }
 
-    /// The gate pod of an interrupted migration keeps its member unscheduled.
-    fn of_gated_pod(&self, finding: &Finding) -> Explanation<'s> {
-        let reason = finding
-            .evidence
-            .as_ref()
-            .filter(|_| finding.code == Code::PodPending)?;
-        let run = self.any(&[Code::RunLeftover, Code::UnfinishedRun])?;
-        (reason.contains("existing pods anti-affinity") && run.variant == Some(Variant::Migration))
-            .then(|| vec![run])
-    }
-
     /// Explains a finding about the pod, the PVC or the PV of an ordinal.
     fn of_ordinal(
         &self,
@@ -332,6 +319,11 @@ impl<'s, 'a> Causes<'s, 'a> {
         let removed = pod(&[Code::PodWithoutMember]).filter(|one| one.next.is_some());
         let cause = match finding.code {
             code if ordinal.is_fenced() && FENCED.contains(&code) => pod(&[Code::MemberFenced]),
+            Code::PodStuckTerminating | Code::ProbeFailed
+                if ordinal.pod.is_some_and(Pod::is_held_down) =>
+            {
+                pod(&[Code::RunLeftover]).or_else(|| self.any(&[Code::UnfinishedRun]))
+            }
             Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
             Code::ClaimPending if finding.severity == Severity::Note => pod(POD),
             Code::PodPending => node_down()

@@ -3,7 +3,7 @@
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::engines;
-use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity, Subject};
+use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity, Subject, Variant};
 
 /// One finding for each reason. Objects that were deliberately not requested are not reported.
 pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: &mut Vec<Finding>) {
@@ -37,6 +37,8 @@ pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
         } else {
             ""
         };
+        let mut gaps = context.index.gaps().iter().filter(|gap| gap.why == why);
+        let is_outside_namespace = gaps.all(Gap::needs_cluster_role);
         findings.push(
             Finding::sentence(
                 Severity::Note,
@@ -44,6 +46,7 @@ pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
                 Subject::Unread(nouns.join(", ")),
                 format!("{} unknown ({why}){way_out}", nouns.join(", ")),
             )
+            .variant(is_outside_namespace.then_some(Variant::OutsideNamespace))
             .why(format!("not checked: {}", unchecked.join("; "))),
         );
     }

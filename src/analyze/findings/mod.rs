@@ -9,7 +9,7 @@ use super::facts::leadership::ReplicationState;
 use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
 use database::{empty_primary, poolers, replication, responses, scaled_away, writes};
-use storage::{attachments, claims, orphans, policies, usage, volumes};
+use storage::{attachments, claims, locations, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
 pub(super) mod causes;
@@ -18,6 +18,7 @@ pub(super) mod evidence;
 mod gaps;
 mod log;
 mod network;
+pub(super) mod pause;
 pub(super) mod runs;
 mod storage;
 mod workload;
@@ -45,6 +46,7 @@ pub(super) fn find<'a>(
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
     volumes::find_single_zone(database, &mut findings);
+    locations::find(database, context, &mut findings);
     attachments::find(context, &mut findings);
     nodes::find(context, &mut findings);
     usage::find(context, &mut findings);
@@ -81,7 +83,12 @@ pub(super) fn rank(is_cause: bool, severity: Severity, code: Code, subject: &Sub
         Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway
     );
     // A resize continues only while all members run.
-    let urgency = (code.is_precaution(), can_wait, code == Code::ResizePending);
+    let urgency = (
+        code != Code::WritesDown,
+        code.is_precaution(),
+        can_wait,
+        code == Code::ResizePending,
+    );
     let kind = subject.nouns().map(|nouns| nouns.resource);
     (
         !is_cause,

@@ -48,6 +48,12 @@
 - codes: [volume-released, volume-retained, volume-last-copy, volume-failed, volume-of-another-pvc]
   options:
     - find out what is on the volume before you change or delete it => get pv {name} -o yaml
+- codes: [volume-location-shared]
+  options:
+    - stop the pod that started last, and give both PVs the reclaim policy Retain before you delete a PVC
+- codes: [volume-directory-exchanged]
+  options:
+    - exchange the two volumes again with `promote`, or copy this one to a new directory with `migrate`
 - codes: [volume-not-attached, volume-on-other-node, volume-label-differs]
   options:
     - compare the volume with the node of its pod => describe pvc {name} -n {ns}
@@ -339,7 +345,7 @@
 
 # This program
 
-- codes: [unfinished-run, run-leftover, member-fenced]
+- codes: [writes-down, unfinished-run, run-leftover, member-fenced]
   options:
     - look at the steps of the run => stateful history {set} -n {ns}
 - codes: [credentials-missing]
@@ -354,6 +360,9 @@
 - codes: [credentials-missing]
   options:
     - give the container the password in one of the variables that the page of its engine lists (docs/engines)
+- codes: [failover-forbidden]
+  options:
+    - ask an administrator for the role kubectl-stateful-operate-cluster of contrib/rbac.yaml
 - codes: [not-read]
   options:
     - get the permissions in docs/rbac.md, or a report that has these objects

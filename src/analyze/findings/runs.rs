@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use super::pause;
 use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::{Facts, state};
 use crate::model::{
-    Change, Claim, Code, Command, Finding, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT,
-    Request, Resource, RunState, Severity, Subject, Taint, Topology, UnfinishedRun, Variant,
-    Volume, copy_claim_name, relocation_taint_value, retained_for,
+    Change, Claim, Code, Command, FENCE_FINALIZER, Finding, HELPER_LABEL, Pod, PodManagement,
+    PodName, RELOCATION_TAINT, Request, Resource, RunState, Severity, Subject, Taint, Topology,
+    UnfinishedRun, Variant, Volume, copy_claim_name, relocation_taint_value, retained_for,
 };
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
-const KEEP_GATE: &str = "delete the pods *-source and *-target, but keep *-gate: it fences the \
-    evicted primary until its `rebuild`";
 
 /// What a run causes for the members that it changes. A crash or a full volume is never planned.
 const OF_MEMBERS: &[Code] = &[
@@ -67,19 +66,32 @@ const OF_RUNS: &[Code] = &[
     Code::MemberWithoutPod,
 ];
 
-/// Makes the findings that a running plan causes its consequences. Their advice would work against
-/// it.
-pub(crate) fn attribute(database: &DatabaseContext<'_>, sets: &mut [Facts]) {
-    let mut running = database
-        .first()
-        .index
-        .runs()
-        .into_iter()
-        .flatten()
-        .filter(|run| run.state == RunState::Running);
-    let Some(run) = running.find(|run| sets.iter().any(|set| set.head.uid == run.workload)) else {
+/// Relates the findings of a database to its unfinished run.
+pub(crate) fn attribute(database: &DatabaseContext<'_>, topology: &Topology, sets: &mut [Facts]) {
+    let runs = database.first().index.runs().unwrap_or_default();
+    let Some(run) = runs
+        .iter()
+        .find(|run| sets.iter().any(|set| set.head.uid == run.workload))
+    else {
         return;
     };
+    let needs_failover = sets
+        .iter()
+        .flat_map(|set| &set.findings)
+        .any(pause::suggests_failover);
+
+    if let Some(outage) = pause::find(database, topology, sets, run) {
+        pause::add_as_cause(database, sets, run, outage);
+    } else if run.yields_to_failover && needs_failover {
+        pause::put_failover_first(sets);
+    } else if run.state == RunState::Running {
+        attribute_to_running(database, run, sets);
+    }
+}
+
+/// Makes the findings that a running plan causes its consequences. Their advice would work against
+/// it.
+fn attribute_to_running(database: &DatabaseContext<'_>, run: &UnfinishedRun, sets: &mut [Facts]) {
     let all = || sets.iter().flat_map(|set| &set.findings);
     let Some(plan) = all()
         .find(|one| one.code == Code::UnfinishedRun)
@@ -101,7 +113,11 @@ pub(crate) fn attribute(database: &DatabaseContext<'_>, sets: &mut [Facts]) {
     }
 }
 
-fn is_planned(database: &DatabaseContext<'_>, run: &UnfinishedRun, finding: &Finding) -> bool {
+pub(super) fn is_planned(
+    database: &DatabaseContext<'_>,
+    run: &UnfinishedRun,
+    finding: &Finding,
+) -> bool {
     let is_changed = |(set, member): (&SetContext<'_>, &OrdinalContext<'_>)| {
         let is_broken = member.pod.is_some_and(|pod| {
             pod.node.is_some() && state::broken_reason(pod, set.index.now()).is_some()
@@ -129,10 +145,7 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     {
         states.push(run.state);
         let finding = |severity, code, predicate| {
-            let variant = run.is_migration.then_some(Variant::Migration);
-            Finding::new(severity, code, context.workload, predicate)
-                .evidence(&run.summary)
-                .variant(variant)
+            Finding::new(severity, code, context.workload, predicate).evidence(&run.summary)
         };
         let changes = if run.changes.is_empty() {
             "none".to_owned()
@@ -199,27 +212,25 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     {
         findings.push(fenced_member(context, topology, ordinal, &states));
     }
+    for ordinal in &context.ordinals {
+        if !ordinal.wanted && ordinal.pod.is_some_and(Pod::is_fenced) {
+            findings.push(fenced_out_of_range(context, ordinal));
+        }
+    }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
     if context.index.runs().is_some() && !states.iter().any(|state| state.blocks_changes()) {
-        let is_replaced = states.contains(&RunState::PrimaryEvicted)
-            && topology.primaries().next().is_some()
-            && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
-        find_copies(context, is_replaced, findings);
-        find_stale_volumes(context, is_replaced, findings);
+        find_holds(context, topology, &states, findings);
+        find_copies(context, findings);
+        find_stale_volumes(context, findings);
     }
 }
 
-/// A member that is not scheduled while a migration of its StatefulSet has tainted a node.
+/// A member that a run has stopped, and holds.
 fn member_kept_down<'c>(context: &'c SetContext<'_>) -> Option<&'c PodName> {
-    context
-        .index
-        .nodes()
-        .flat_map(|node| &node.taints)
-        .find(|taint| is_relocation_taint(context, taint))?;
     let is_down = |ordinal: &&OrdinalContext<'_>| {
         ordinal
             .pod
-            .is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some())
+            .is_some_and(|pod| pod.is_held() && pod.meta.deleting.is_some())
     };
     context
         .desired_ordinals()
@@ -277,6 +288,95 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Vec<Finding>)
     }
 }
 
+/// A scale-down cannot remove a pod that has the finalizer of a fence.
+fn fenced_out_of_range(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Finding {
+    let set = context.workload;
+    let replicas = ordinal.ordinal.saturating_sub(set.first_ordinal) + 1;
+    let scale = Change::Scale {
+        set: set.name(),
+        replicas: replicas.max(set.replicas),
+    };
+    Finding::new(
+        Severity::Warning,
+        Code::MemberFenced,
+        &ordinal.name,
+        "is fenced",
+    )
+    .evidence("its ordinal is out of range")
+    .why(explain_fence(ordinal))
+    .option(
+        "scale up, and let it rejoin before you remove it",
+        context.change(scale),
+    )
+}
+
+fn explain_fence(ordinal: &OrdinalContext<'_>) -> String {
+    if ordinal.has_fenced_volumes() {
+        return "it may be a former primary, so its PVC is Lost on purpose: do not delete that; its \
+                volume is kept"
+            .to_owned();
+    }
+    format!(
+        "it may be a former primary, and only the finalizer {FENCE_FINALIZER} keeps it from \
+         starting as a second one: do not remove that; draining its node waits for this pod"
+    )
+}
+
+/// The option for a member that was fenced in vain.
+fn with_unfence_option(
+    finding: Finding,
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+) -> Finding {
+    if !ordinal.has_fenced_volumes() {
+        let action = "only if it is to stay the primary, end the fence";
+        if ordinal.pod.is_some_and(|pod| pod.meta.finalizers.len() > 1) {
+            return finding.option(action, None);
+        }
+        return finding.option(
+            action,
+            context.change(Change::UnfencePod(ordinal.name.clone())),
+        );
+    }
+
+    if !context.index.has_read(Resource::Volumes) || context.index.snapshot().are_volumes_read_only
+    {
+        return finding.option(
+            "if it is to stay the primary, a user with the role kubectl-stateful-operate-cluster \
+             must bind its volumes again",
+            None,
+        );
+    }
+
+    let unbound = ordinal
+        .claims
+        .iter()
+        .filter_map(|pvc| pvc.claim.zip(pvc.volume))
+        .filter(|(_, volume)| volume.is_fenced());
+    let unfence = unbound.map(|(claim, volume)| {
+        context.change(Change::UnfenceVolume {
+            volume: volume.name(),
+            claim: claim.name(),
+            uid: claim.meta.uid.clone(),
+        })
+    });
+    let keepers = ordinal
+        .claims
+        .iter()
+        .filter_map(|pvc| pvc.volume?.keeper.clone())
+        .filter(|keeper| {
+            context
+                .index
+                .claim(context.namespace(), keeper.as_str())
+                .is_some()
+        });
+    let delete_keepers = keepers.map(|keeper| context.change(Change::DeleteClaims(vec![keeper])));
+    finding.option(
+        "if it is to stay the primary, bind its volumes again",
+        unfence.chain(delete_keepers).collect::<Command>(),
+    )
+}
+
 /// A former primary that has not rejoined. `states` are those of the runs of its StatefulSet.
 fn fenced_member(
     context: &SetContext<'_>,
@@ -285,7 +385,11 @@ fn fenced_member(
     states: &[RunState],
 ) -> Finding {
     let (pod, database) = (&ordinal.name, context.workload.name());
-    let down = context.node_of(ordinal).filter(|node| !node.is_ready());
+    // A pod that has ended no longer ties a network volume to its node.
+    let can_move = ordinal.pod.is_some_and(Pod::is_held_down) && ordinal.pinned_to().is_none();
+    let down = context
+        .node_of(ordinal)
+        .filter(|node| !node.is_ready() && !can_move);
     let cordoned = context
         .node_of(ordinal)
         .filter(|node| node.unschedulable && ordinal.pinned_to().is_some());
@@ -302,22 +406,15 @@ fn fenced_member(
     });
     let finding = Finding::new(Severity::Warning, Code::MemberFenced, pod, "is fenced")
         .optional_evidence(evidence)
-        .why(
-            "it may be a former primary, so its PVC is Lost on purpose: do not delete that; its \
-             volume is kept",
-        );
-    let unbound = ordinal
-        .claims
-        .iter()
-        .filter_map(|pvc| pvc.claim.zip(pvc.volume))
-        .filter(|(_, volume)| volume.is_fenced());
-    let unfence = unbound.map(|(claim, volume)| {
-        context.change(Change::UnfenceVolume {
-            volume: volume.name(),
-            claim: claim.name(),
-            uid: claim.meta.uid.clone(),
-        })
-    });
+        .why(explain_fence(ordinal));
+    let is_silent = ordinal
+        .pod
+        .is_some_and(|pod| state::is_kubelet_silent(context.index.snapshot(), pod));
+    let is_volume_deleted = context.index.has_read(Resource::Volumes)
+        && ordinal
+            .claims
+            .iter()
+            .any(|pvc| pvc.volume.is_none() && pvc.claim.is_some_and(|claim| claim.is_fenced));
     let others_respond = context
         .ordinals
         .iter()
@@ -340,11 +437,18 @@ fn fenced_member(
         _ if topology.has_lost_majority => {
             finding.next(context.plugin(Request::Failover(database)))
         }
+        _ if is_volume_deleted => finding
+            .evidence("its PV was deleted")
+            .why("it may be a former primary; its data may still be on the disk of that PV")
+            .option(
+                "give it a new volume",
+                context.plugin(Request::Rebuild(pod.clone())),
+            ),
         primary if was_given_up || primary.is_some() && needs_rebuild => finding.option(
             "keep its volume, and give it a new one",
             context.plugin(Request::Rebuild(pod.clone())),
         ),
-        Some(_) if down.is_some() || is_node_gone => finding
+        Some(_) if down.is_some() || is_node_gone || is_silent => finding
             .option(
                 "give it a new volume on another node",
                 context.plugin(Request::Rebuild(pod.clone())),
@@ -375,16 +479,55 @@ fn fenced_member(
         None if !states.contains(&RunState::Abandoned { needs_fence: false }) => {
             finding.next(context.plugin(Request::Failover(database)))
         }
-        Some(_) | None => finding.option(
-            "if it is to stay the primary, bind its volumes again",
-            unfence.collect::<Command>(),
-        ),
+        Some(_) | None => with_unfence_option(finding, context, ordinal),
     }
 }
 
-/// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary,
-/// and another one is now.
-fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
+/// The pods that abandoned runs have left held. `states` are those of the runs of their
+/// StatefulSet.
+fn find_holds(
+    context: &SetContext<'_>,
+    topology: &Topology,
+    states: &[RunState],
+    findings: &mut Vec<Finding>,
+) {
+    let has_stopped_primary = states
+        .iter()
+        .any(|state| matches!(state, RunState::PrimaryEvicted | RunState::Abandoned { .. }));
+    let is_replaced = has_stopped_primary
+        && !topology.has_failover_manager()
+        && topology.primaries().next().is_some();
+    for ordinal in context
+        .ordinals
+        .iter()
+        .filter(|ordinal| !ordinal.is_fenced())
+    {
+        let Some(pod) = ordinal.pod.filter(|pod| pod.is_held()) else {
+            continue;
+        };
+        let finding = Finding::new(
+            Severity::Warning,
+            Code::RunLeftover,
+            &ordinal.name,
+            "is held by an abandoned run",
+        );
+        findings.push(if is_replaced && pod.blocks_successor() {
+            finding
+                .why("it may have been the primary, and would start as a second one")
+                .option(
+                    "keep its volume, and give it a new one",
+                    context.plugin(Request::Rebuild(ordinal.name.clone())),
+                )
+        } else {
+            finding
+                .why("once its pod is deleted, it gets no new one")
+                .next(context.plugin(Request::Cleanup(context.workload.name())))
+        });
+    }
+}
+
+/// Copy pods, PVCs and taints of abandoned migrations.
+fn find_copies(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     let mut runs = BTreeSet::new();
     // A copy pod may be all that keeps a terminating PVC, and with it the member from starting
     // empty.
@@ -412,14 +555,10 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<F
         };
         let finding = left_by_migration(Subject::Claim(copy.name()), ABANDONED_COPY)
             .why("the member cannot be migrated while the copy exists");
-        findings.push(if is_replaced {
-            finding.option(format!("delete this PVC; {KEEP_GATE}"), None)
-        } else {
-            finding.next(context.change(Change::DeleteHelpers {
-                run: run.clone(),
-                with_claims: true,
-            }))
-        });
+        findings.push(finding.next(context.change(Change::DeleteHelpers {
+            run: run.clone(),
+            with_claims: true,
+        })));
     }
     for node in context.index.nodes() {
         for taint in node
@@ -429,32 +568,16 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<F
         {
             let finding = left_by_migration(node.into(), "accepts no pods")
                 .evidence("an abandoned migration has tainted it");
-            findings.push(if is_replaced {
-                finding.why(
-                    "without the taint, the evicted primary would start as a second one: re-clone \
-                     it first",
-                )
-            } else {
-                // The findings of the two nodes of a run are merged, and have one command.
-                let tainted = context
-                    .index
-                    .nodes()
-                    .filter(|other| other.taints.contains(taint));
-                let commands = tainted.map(|node| {
-                    context.change(Change::RemoveTaint {
-                        node: node.name(),
-                        key: taint.key.clone(),
-                    })
-                });
-                finding.next(commands.collect::<Command>())
-            });
+            findings.push(finding.next(context.change(Change::RemoveTaint {
+                node: node.name(),
+                key: taint.key.clone(),
+            })));
         }
     }
 }
 
-/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until
-/// `cleanup`.
-fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mut Vec<Finding>) {
+/// New PVs of abandoned migrations that no PVC uses. The command keeps them until `cleanup`.
+fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
         // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
@@ -477,22 +600,16 @@ fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mu
                     with_claims: false,
                 });
                 let retained_for = retained_for(&context.workload.meta.namespace, &ordinal.name);
-                let release = context.change(Change::ReleaseVolume {
+                let keep = context.change(Change::KeepCopy {
                     volume: volume.name(),
                     claim: pvc.name.clone(),
                     retained_for,
                 });
-                let (pods, command) = if is_replaced {
-                    (KEEP_GATE, release)
-                } else {
-                    (
-                        "it also deletes the helper pods, which may keep the member Pending",
-                        Command::from_iter([release, delete_reader]),
-                    )
-                };
+                let command = Command::from_iter([keep, delete_reader]);
                 let finding = left_by_migration(volume.into(), ABANDONED_COPY);
                 let why = format!(
-                    "a new pvc/{} could get its data, so the command releases the PV; {pods}",
+                    "a new pvc/{} could get its data, so the command reserves the PV for another \
+                     name; it also deletes the helper pods",
                     pvc.name
                 );
                 findings.push(finding.why(why).next(command));
@@ -503,5 +620,4 @@ fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mu
 
 fn left_by_migration(subject: Subject, predicate: &str) -> Finding {
     Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate)
-        .variant(Variant::Migration)
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::facts::{Facts, Head, OrphanedClaim, Row};
 use crate::engines;
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Wording,
+    Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Variant, Wording,
     WorkloadName,
 };
 use crate::phrase::Text;
@@ -89,6 +89,10 @@ impl Report {
             verdict, engine, ..
         } = &self.head;
         let is_doubt = |finding: &&MergedFinding| {
+            // Otherwise no database could be healthy for the owner of its namespace.
+            if finding.variant == Some(Variant::OutsideNamespace) {
+                return false;
+            }
             finding.severity != Severity::Note
                 || matches!(
                     finding.code,
@@ -170,6 +174,8 @@ pub struct MergedFinding {
     pub severity: Severity,
     /// The kind of problem; stable, for scripts.
     pub code: Code,
+    #[serde(skip)]
+    pub(crate) variant: Option<Variant>,
     /// The object, as `pod/db-2` or `persistentvolumeclaim/data-db-2`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub subject: Subject,
@@ -204,6 +210,7 @@ impl From<Finding> for MergedFinding {
         let Finding {
             severity,
             code,
+            variant,
             subject,
             form,
             quotes,
@@ -216,6 +223,7 @@ impl From<Finding> for MergedFinding {
         Self {
             severity,
             code,
+            variant,
             subject,
             message,
             quotes,
@@ -239,7 +247,10 @@ impl MergedFinding {
     /// Whether it is a problem, or the reason why changes are refused.
     pub fn is_essential(&self) -> bool {
         self.severity != Severity::Note
-            || matches!(self.code, Code::UnfinishedRun | Code::CredentialsMissing)
+            || matches!(
+                self.code,
+                Code::UnfinishedRun | Code::CredentialsMissing | Code::FailoverForbidden
+            )
     }
 
     /// The reference by which its consequences name it.

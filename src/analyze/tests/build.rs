@@ -147,6 +147,7 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
     meta.labels = labels(&[("app", "db")]);
     Claim {
         is_exchanged: false,
+        is_fenced: false,
         position: None,
         resize_status: None,
         meta,

@@ -74,7 +74,7 @@ fn a_database_is_healthy_only_without_warnings_and_unknown_values() {
         |cluster| cluster.node_down(1),
         |cluster| cluster.not_ready(2),
         |cluster| cluster.set().replicas = 0,
-        |cluster| cluster.gap(Resource::Nodes, "forbidden"),
+        |cluster| cluster.gap(Resource::Nodes, "the list has an invalid object"),
         |cluster| cluster.member(2).role = Known::Unknown("timeout".to_owned()),
         TestCluster::without_roles,
     ];

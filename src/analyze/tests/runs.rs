@@ -2,8 +2,8 @@
 
 use super::build::TestCluster;
 use crate::model::{
-    Code, FENCE_LABEL, FENCED_UID, Known, RELOCATION_TAINT, Role, RunState, Severity, Subject,
-    Taint, UnfinishedRun, relocation_taint_value,
+    Code, FENCE_LABEL, HOLD_FINALIZER, Known, Role, RunState, Severity, Subject, UnfinishedRun,
+    WayOut, WritePause,
 };
 
 /// A cluster in which db-0 does not run, after runs that have ended in these states.
@@ -17,32 +17,34 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
         workload: workload.clone(),
         summary: String::new(),
         changes: Vec::new(),
-        is_migration: false,
         members: vec!["db-0".into()],
         moves_primary: true,
+        write_pause: None,
+        yields_to_failover: false,
         state,
     };
     cluster.snapshot.runs = Some(states.iter().map(run).collect());
     cluster
 }
 
-/// For each finding about the taint of a migration, whether it suggests to remove that.
-fn removes_taint(states: &[RunState], role_of_db_1: Role) -> Vec<bool> {
+/// For each finding about the held db-0, whether it suggests to release that.
+fn releases(states: &[RunState], role_of_db_1: Role) -> Vec<bool> {
     let mut cluster = without_db_0(states, role_of_db_1);
-    let value = relocation_taint_value(&cluster.set().meta.namespace, "db");
-    cluster.node(0).taints.push(Taint {
-        key: format!("{RELOCATION_TAINT}one"),
-        value,
-        effect: "NoSchedule".to_owned(),
-    });
-    let of_nodes = cluster
+    cluster.pod(0).meta.deleting = Some(cluster.snapshot.taken_at);
+    cluster
+        .pod(0)
+        .meta
+        .finalizers
+        .push(HOLD_FINALIZER.to_owned());
+    let of_pods = cluster
         .findings(Code::RunLeftover)
         .into_iter()
-        .filter(|one| matches!(one.subject, Subject::Node(_)));
-    of_nodes
-        .map(|one| {
-            one.next
-                .is_some_and(|command| command.to_string().starts_with("kubectl taint"))
+        .filter(|finding| matches!(finding.subject, Subject::Pod(_)));
+    of_pods
+        .map(|finding| {
+            finding
+                .next
+                .is_some_and(|command| command.to_string().starts_with("kubectl stateful cleanup"))
         })
         .collect()
 }
@@ -55,7 +57,7 @@ fn ways_back(state: RunState, role_of_db_1: Role) -> Vec<String> {
         .meta
         .labels
         .insert(FENCE_LABEL.to_owned(), "Delete".to_owned());
-    cluster.volume(0).claim.as_mut().unwrap().uid = FENCED_UID.into();
+    cluster.volume(0).keeper = Some("keeper".into());
     let finding = cluster.findings(Code::MemberFenced).remove(0);
     let commands = finding
         .next
@@ -95,13 +97,10 @@ fn a_fence_is_only_removed_if_no_other_member_was_promoted() {
 }
 
 #[test]
-fn a_taint_is_only_removed_if_no_other_member_was_promoted() {
+fn a_hold_is_only_removed_if_no_other_member_was_promoted() {
+    assert_eq!(releases(&[RunState::PrimaryEvicted], Role::Replica), [true]);
     assert_eq!(
-        removes_taint(&[RunState::PrimaryEvicted], Role::Replica),
-        [true]
-    );
-    assert_eq!(
-        removes_taint(&[RunState::PrimaryEvicted], Role::Primary),
+        releases(&[RunState::PrimaryEvicted], Role::Primary),
         [false]
     );
 }
@@ -112,7 +111,7 @@ fn an_older_abandoned_promotion_does_not_hide_an_evicted_primary() {
         RunState::Abandoned { needs_fence: false },
         RunState::PrimaryEvicted,
     ];
-    assert_eq!(removes_taint(&states, Role::Primary), [false]);
+    assert_eq!(releases(&states, Role::Primary), [false]);
 }
 
 #[test]
@@ -139,4 +138,28 @@ fn a_running_plan_explains_what_it_causes_and_nothing_else() {
         causes(&without_db_0(&[], Role::Replica)),
         ["statefulset/db"]
     );
+}
+
+#[test]
+fn a_promoted_candidate_ends_the_pause_only_if_clients_follow_it() {
+    let findings = |primary: Option<&str>| {
+        let mut cluster = without_db_0(&[RunState::Running], Role::Primary);
+        cluster.snapshot.runs.as_mut().unwrap()[0].write_pause = Some(WritePause {
+            set: "db".into(),
+            run: "one".to_owned(),
+            is_local: false,
+            primary: primary.map(Into::into),
+            way_out: WayOut::Resume,
+        });
+        cluster.report().findings
+    };
+    assert!(
+        findings(None)
+            .iter()
+            .all(|finding| finding.code != Code::WritesDown)
+    );
+
+    let of_exchange = findings(Some("db-0"));
+    assert_eq!(of_exchange[0].code, Code::WritesDown);
+    assert_eq!(of_exchange[0].severity, Severity::Critical);
 }

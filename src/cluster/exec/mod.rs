@@ -342,14 +342,25 @@ impl Cluster {
             requests: before.requests + 1,
             ..before
         });
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace.as_str());
+        let pods: Api<Pod> = Api::namespaced(self.client(), namespace.as_str());
         let params = AttachParams::default()
             .container(container.as_str())
             .stdin(has_input)
             .max_stdin_buf_size(STDIN_BUFFER_BYTES);
-        pods.exec(pod.as_str(), argv, &params)
+        let attached = pods
+            .exec(pod.as_str(), argv, &params)
             .await
-            .map_err(|error| to_exec_error(&error, &self.server))
+            .map_err(|error| to_exec_error(&error, &self.server));
+
+        // Other errors may come from the kubelet. If the API server is away, the next read shows
+        // it.
+        if matches!(attached, Err(ExecError::Forbidden)) {
+            let action = "create pods/exec".to_owned();
+            self.errors.note(Some(&ClusterError::Forbidden { action }));
+        } else {
+            self.errors.note(None);
+        }
+        attached
     }
 }
 

@@ -2,12 +2,15 @@
 //! plan again, run it, report the result.
 
 mod outline;
+mod pause;
+mod preflight;
 mod recovery;
 mod report;
 mod rolling;
 mod sequence;
 mod snapshots;
 mod storage;
+mod supersede;
 mod trust;
 
 use std::cell::RefCell;
@@ -15,7 +18,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use itertools::Itertools;
 use tokio::time::Instant;
 
 use self::recovery::{should_conclude, should_roll_back};
@@ -23,21 +25,20 @@ pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 use super::Context;
 use super::journal_args::{
-    JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals,
-    with_recovery_hints,
+    JournalArgs, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
-use crate::cluster::{Cluster, RequestMode, parse_duration};
-use crate::execute::effects::is_allowed;
+use crate::cluster::{Cluster, parse_duration};
+use crate::execute::preflight::Remaining;
 use crate::execute::{
-    ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, SendError, StopReason, execute,
+    ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, StopReason, execute,
 };
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{JournalLocation, Journals, RunJournal};
+use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
 use crate::phrase::text;
 use crate::plan::{
-    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RequiredReads, RunId, Step,
-    Timeout, WorkloadRef,
+    Approved, Confirmation, Consent, Event, Plan, RequiredReads, Run, RunId, Step, Timeout,
+    WorkloadRef,
 };
 use crate::ui::Written;
 use crate::view::{AddFlags, Screen, json, plan};
@@ -52,7 +53,7 @@ pub struct ChangeArgs {
     /// Run the plan without asking for confirmation
     #[arg(long, short)]
     yes: bool,
-    /// Only print the plan; with `server`, the API server also validates each change
+    /// Only print the plan; with `server`, also run its preflight
     #[arg(long, value_enum, value_name = "client|server", num_args = 0..=1, require_equals = true,
           default_missing_value = "client")]
     dry_run: Option<DryRun>,
@@ -60,7 +61,8 @@ pub struct ChangeArgs {
     /// run, or one JSON event per line
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
-    /// Timeout of the whole run [default: the sum of the timeouts of its steps]
+    /// Timeout of the whole run; a pause of writes is ended first [default: the sum of the timeouts
+    /// of its steps]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
     /// The flags for the journal.
@@ -97,7 +99,7 @@ impl ChangeArgs {
 enum DryRun {
     /// Only print the plan
     Client,
-    /// Also validate each change on the API server
+    /// Also check admission, quotas and room on the nodes, as a real run does
     Server,
 }
 
@@ -126,6 +128,8 @@ pub struct Change<'a> {
     pub probe_timeout: Option<Timeout>,
     /// `--snapshot`: takes snapshots of the volumes before the first change.
     pub snapshot: bool,
+    /// The unfinished run that a failover abandons before it starts.
+    pub supersedes: Option<&'a Run>,
 }
 
 /// Builds the ID of a run from the time at which it was planned.
@@ -153,6 +157,7 @@ impl Change<'_> {
     pub(super) async fn plan_and_run<F>(
         &self,
         workload: WorkloadRef,
+        overrides: &Overrides,
         build_plan: F,
     ) -> Result<(), Failure>
     where
@@ -162,9 +167,11 @@ impl Change<'_> {
             .context
             .journals(self.cluster, workload, &self.args.journal_args)
             .await;
-        let Some(approved) = Box::pin(self.approve(&mut journals, build_plan)).await? else {
+        let Some(approved) = Box::pin(self.approve(&mut journals, overrides, build_plan)).await?
+        else {
             return Ok(());
         };
+        Box::pin(self.abandon_superseded(&mut journals)).await?;
         let journal = Box::pin(journals.open(approved.plan().clone(), None))
             .await
             .map_err(|error| journal_failure(&error))?;
@@ -176,6 +183,7 @@ impl Change<'_> {
     pub(super) async fn approve<F>(
         &self,
         journals: &mut Journals<'_>,
+        overrides: &Overrides,
         build_plan: F,
     ) -> Result<Option<Approved>, Failure>
     where
@@ -196,29 +204,24 @@ impl Change<'_> {
         if !plan.others.is_empty() {
             self.ensure_no_unfinished_run(journals, None).await?;
         }
-        self.check_permissions(&plan, journals).await?;
-
-        // A dry run ends only here, so that it makes every check of the real run.
-        if let Some(dry_run) = self.args.dry_run {
-            Box::pin(self.show(
-                &plan,
-                |screen| plan::plan(&plan, self.args.detail(), screen),
-                dry_run,
-            ))
-            .await?;
-            return Ok(None);
-        }
 
         loop {
-            let consent = self.confirm_plan(&plan, |screen| {
-                plan::plan(&plan, self.args.detail(), screen)
-            })?;
+            let mut shown = plan.clone();
+            Box::pin(self.preflight(&[Remaining::all(&plan)], overrides, journals))
+                .await?
+                .add_to(&mut shown);
+            let draw = |screen: &Screen| plan::plan(&shown, self.args.detail(), screen);
+            if self.args.is_dry_run() {
+                self.print_dry_run(&shown, draw)?;
+                return Ok(None);
+            }
+            let consent = self.confirm_plan(&shown, draw)?;
 
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
                 self.ensure_no_unfinished_run(journals, None).await?;
-                return Ok(Some(plan.approve(consent)));
+                return Ok(Some(shown.approve(consent)));
             }
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
@@ -227,10 +230,13 @@ impl Change<'_> {
 
     /// Adds the flags that apply to every plan, and checks that it may run.
     pub(super) fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
-        let plan = Plan {
+        let mut plan = Plan {
             probe_timeout: self.probe_timeout,
             ..plan
         };
+        plan.interim_notes
+            .extend(self.supersedes.map(supersede::note));
+        self.require_lasting_token(&plan)?;
         let plan = planner::require_verified_engine(plan, self.unverified)
             .map_err(|refusal| self.refusal_failure(&refusal))?;
         planner::validate(&plan).map_err(|why| {
@@ -258,13 +264,58 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Runs the steps of a run whose journal is open.
+    /// Runs the steps of a run whose journal is open, and handles signals until it and its
+    /// automatic undo have ended.
     async fn run_steps(
+        &self,
+        approved: &Approved,
+        journal: RunJournal<'_>,
+        journals: &Journals<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<(), Failure> {
+        let current = RefCell::new(journal.run().clone());
+        let work = async {
+            let result =
+                Box::pin(self.run_to_end(approved, journal, journals, interrupt, &current)).await;
+            let Err(failure) = result else {
+                return Ok(());
+            };
+            let run = current.borrow().clone();
+            Box::pin(self.close_if_too_late(&run.plan, journals)).await;
+            if run.paused_writes().is_none() {
+                return Err(failure);
+            }
+            Err(self
+                .with_current_outage(failure, journals, Some(&run))
+                .await)
+        };
+        tokio::select! {
+            biased;
+            listened = interrupt.listen(|| self.announce_stop(&current.borrow())) => listened?,
+            result = Box::pin(work) => return result,
+        }
+
+        // The journal records the started steps; the lock expires.
+        let message = "stopped immediately; started steps are in the journal";
+        let failure = Failure::new(FailureKind::Interrupted, message)
+            .hint(resume_hint(&journals.workload, journals.location));
+        Err(pause::with_outage(
+            failure,
+            &current.borrow(),
+            journals.location,
+            None,
+        ))
+    }
+
+    /// Executes a run, and applies its rules if it stops. `current` follows its progress, and then
+    /// that of its automatic undo.
+    async fn run_to_end(
         &self,
         approved: &Approved,
         mut journal: RunJournal<'_>,
         journals: &Journals<'_>,
         interrupt: &Interrupt,
+        current: &RefCell<Run>,
     ) -> Result<(), Failure> {
         let progress = self.context.ui.progress("");
         let last_reported = RefCell::default();
@@ -278,24 +329,8 @@ impl Change<'_> {
         };
 
         let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
-        let run = journal.run().clone();
-        let outcome = {
-            let work = Box::pin(execute(approved, &run, &target, &mut journal, &options));
-            let on_first_signal = || {
-                progress
-                    .set("stopping: no further step will start (Ctrl-C again to stop immediately)");
-            };
-            tokio::select! {
-                outcome = work => outcome,
-                listened = interrupt.listen(on_first_signal) => {
-                    listened?;
-                    // The journal records the started steps; the lock expires.
-                    let message = "stopped immediately; started steps are in the journal";
-                    return Err(Failure::new(FailureKind::Interrupted, message)
-                        .hint(resume_hint(&journals.workload, journals.location)));
-                }
-            }
-        };
+        current.replace(journal.run().clone());
+        let outcome = Box::pin(execute(approved, current, &target, &mut journal, &options)).await;
         drop(progress);
 
         for warning in target.warnings() {
@@ -334,7 +369,7 @@ impl Change<'_> {
                 Err(report::orphaned_run_failure(&stop, &run))
             }
             Err(stop) if should_roll_back(&run, &stop) => {
-                Box::pin(self.roll_back(&stop, &run, journals))
+                Box::pin(self.roll_back(&stop, &run, journals, current))
                     .await
                     .map_err(continues)
             }
@@ -347,23 +382,10 @@ impl Change<'_> {
         }
     }
 
-    async fn show(
-        &self,
-        shown: &Plan,
-        draw: impl Fn(&Screen) -> String,
-        dry_run: DryRun,
-    ) -> Result<(), Failure> {
-        if dry_run == DryRun::Server {
-            self.validate_on_server(shown).await?;
-        }
-        self.print_dry_run(shown, draw, dry_run)
-    }
-
     fn print_dry_run(
         &self,
         shown: &(impl serde::Serialize + AddFlags + Clone),
         draw: impl Fn(&Screen) -> String,
-        dry_run: DryRun,
     ) -> Result<(), Failure> {
         let mut document = shown.clone();
         document.add_flags(self.context.ui.flags());
@@ -374,50 +396,7 @@ impl Change<'_> {
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         self.context.records.has_printed_plan.set(true);
-        let message = if dry_run == DryRun::Server {
-            "dry run: nothing was changed; the API server validated each change against the \
-             current state"
-        } else {
-            "dry run: nothing was changed"
-        };
-        self.context.ui.status(message);
-        Ok(())
-    }
-
-    /// Validates each change separately on the API server. In a dry run, later changes do not see
-    /// earlier ones.
-    pub(super) async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
-        let target = LiveCluster::new(self.cluster, shown, self.context.now);
-        let replicas_before = |effect: &Effect| {
-            if let Effect::SetReplicas { from, .. } = effect {
-                Some(*from)
-            } else {
-                None
-            }
-        };
-        let replicas = shown
-            .steps()
-            .find_map(|step| replicas_before(&step.effect))
-            .unwrap_or_default();
-
-        for step in shown.steps() {
-            let mut effect = step.effect.clone();
-            if let Effect::SetReplicas { from, to: _ } = &mut effect {
-                *from = replicas;
-            }
-            if let Err(
-                SendError::Refused(why)
-                | SendError::OutcomeUnknown(why)
-                | SendError::RetryLater(why)
-                | SendError::CopyOutdated(why),
-            ) = target.send_with_mode(&effect, RequestMode::DryRun).await
-            {
-                return Err(Failure::new(
-                    FailureKind::Refused,
-                    text!("the API server rejects \"{}\": {}", step.effect, why),
-                ));
-            }
-        }
+        self.context.ui.status("dry run: nothing was changed");
         Ok(())
     }
 
@@ -428,6 +407,7 @@ impl Change<'_> {
         journals: &Journals<'_>,
         except: Option<&RunId>,
     ) -> Result<Option<String>, Failure> {
+        let except = except.or(self.supersedes.map(|run| &run.plan.id));
         let found = journals
             .runs()
             .await
@@ -438,8 +418,15 @@ impl Change<'_> {
         else {
             return Ok(found.cluster_unreadable);
         };
+        Err(Box::pin(self.unfinished_run_failure(open, journals)).await)
+    }
+
+    /// The failure of a command that meets an unfinished run.
+    async fn unfinished_run_failure(&self, open: &StoredRun, journals: &Journals<'_>) -> Failure {
         if let Some(conflict) = journals.lock_conflict(open).await {
-            return Err(journal_failure(&conflict));
+            return self
+                .with_outage_of(journal_failure(&conflict), open, journals)
+                .await;
         }
 
         let workload = &open.workload;
@@ -452,53 +439,13 @@ impl Change<'_> {
             "run {} of statefulset/{}{local} is unfinished",
             open.id, workload.name
         );
-        Err(with_recovery_hints(
+        let failure = with_recovery_hints(
             Failure::new(FailureKind::Locked, message),
             open.run.as_ref().ok(),
             workload,
             open.location,
-        ))
-    }
-
-    /// Checks all permissions that the plan and its journal need, before anything changes.
-    pub(super) async fn check_permissions(
-        &self,
-        plan: &Plan,
-        journals: &Journals<'_>,
-    ) -> Result<(), Failure> {
-        let mut needed: Vec<Permission> = plan
-            .steps()
-            .flat_map(|step| step.effect.permissions())
-            .collect();
-        let of_journal = journals.permissions();
-        needed.extend(of_journal.clone());
-        needed.sort();
-        needed.dedup();
-
-        let mut missing = Vec::new();
-        for permission in &needed {
-            let namespace = if of_journal.contains(permission) {
-                &journals.storage_namespace()
-            } else {
-                &plan.workload.namespace
-            };
-            if !is_allowed(self.cluster, namespace, permission).await? {
-                missing.push(permission);
-            }
-        }
-        if missing.is_empty() {
-            return Ok(());
-        }
-
-        let message = format!("missing permission to {}", missing.iter().join(", "));
-        let failure = Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT);
-        let only_journal_is_denied = missing
-            .iter()
-            .all(|permission| of_journal.contains(permission));
-        if only_journal_is_denied {
-            return Err(failure.hint(LOCAL_HINT));
-        }
-        Err(failure)
+        );
+        self.with_outage_of(failure, open, journals).await
     }
 
     fn confirm_plan(

@@ -1,6 +1,6 @@
 //! One confirmation for several runs.
 
-use super::{Change, DryRun};
+use super::Change;
 use crate::failure::Failure;
 use crate::phrase::Text;
 use crate::plan::{Consent, Plan};
@@ -9,7 +9,7 @@ use crate::view::{self, plan::Detail, restart::Outline};
 
 impl Change<'_> {
     /// Shows the actions, and asks for confirmation; `None` in a dry run.
-    pub(in crate::commands) async fn confirm_outline(
+    pub(in crate::commands) fn confirm_outline(
         &self,
         outline: &Outline,
         question: &str,
@@ -23,11 +23,10 @@ impl Change<'_> {
             question,
             place,
         )
-        .await
     }
 
     /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
-    pub(in crate::commands) async fn confirm_runs(
+    pub(in crate::commands) fn confirm_runs(
         &self,
         outline: &(impl serde::Serialize + view::AddFlags + Clone),
         plans: &[&Plan],
@@ -36,14 +35,8 @@ impl Change<'_> {
         place: &str,
     ) -> Result<Option<Consent>, Failure> {
         let draw = |screen: &view::Screen| draw(self.args.detail(), screen);
-        if let Some(dry_run) = self.args.dry_run {
-            // Only the first plan can be validated: the later ones depend on its changes.
-            if dry_run == DryRun::Server
-                && let Some(plan) = plans.first()
-            {
-                self.validate_on_server(plan).await?;
-            }
-            self.print_dry_run(outline, draw, dry_run)?;
+        if self.args.is_dry_run() {
+            self.print_dry_run(outline, draw)?;
             return Ok(None);
         }
 

@@ -1,15 +1,21 @@
 //! Resumes, undoes or abandons a run.
 
+use std::cell::RefCell;
+
 use super::{Change, ChangeArgs, accept, deletion_confirmations, run_id};
-use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
+use crate::commands::journal_args::{
+    journal_failure, resume_hint, undo_hint, with_last_resort, with_recovery_hints,
+};
+use crate::execute::preflight::Remaining;
 use crate::execute::{ExecutionTarget, Interrupt, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
-use crate::journal::Journals;
-use crate::model::{Objection, Overrides, PodName, Rule, Snapshot};
+use crate::journal::{Journals, RunJournal};
+use crate::model::{Objection, Overrides, PodName, Rule, Snapshot, WayOut};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure,
-    OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, VolumeChoice, WorkloadRef,
+    OnInterruption, Plan, Progress, ReboundClaim, RequiredReads, Resized, Run, RunStatus, Stage,
+    VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, plan};
@@ -40,7 +46,7 @@ impl Change<'_> {
             self.check_scope(&run.plan, &effects, run, journals).await?,
         );
         plan.accepted.extend(scope.map_err(|failure| {
-            failure.hint(abandon_hint(&journals.workload, journals.location))
+            with_last_resort(failure, run, &journals.workload, journals.location)
         })?);
 
         // This objection names no member: the step that needs the override has named it when the
@@ -56,11 +62,15 @@ impl Change<'_> {
                 .extend(overrides.accept([roles]).unwrap_or_default());
         }
 
+        Box::pin(self.preflight(&[Remaining::of_resume(run)], overrides, journals))
+            .await?
+            .add_to(&mut plan);
+
         let draw = |screen: &Screen| {
             self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen)
         };
-        if let Some(dry_run) = self.args.dry_run {
-            return self.show(&run.plan, draw, dry_run).await;
+        if self.args.is_dry_run() {
+            return self.print_dry_run(&run.plan, draw);
         }
 
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
@@ -86,7 +96,6 @@ impl Change<'_> {
             Ok::<_, Failure>(())
         };
         check_roles().await?;
-        self.check_permissions(&run.plan, journals).await?;
 
         ui.print_stderr(&draw(&ui.stderr_screen()));
         if matches!(volume, Some(VolumeChoice::Old | VolumeChoice::New)) {
@@ -119,11 +128,7 @@ impl Change<'_> {
             .reopen(run, JournalEvent::Resumed)
             .await
             .map_err(|error| journal_failure(&error))?;
-        let result = Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await;
-        if result.is_err() {
-            self.close_if_too_late(&run.plan, journals).await;
-        }
-        result
+        Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await
     }
 
     /// Plans and runs the undo of a run.
@@ -159,20 +164,29 @@ impl Change<'_> {
             let workload = &journals.workload;
             let location = journals.location;
             match accept(overrides, objections) {
-                Err(failure) if run.is_unfinished() => Err(failure
-                    .hint(resume_hint(workload, location))
-                    .hint(abandon_hint(workload, location))),
+                // The last resort would be this undo, whose objection names the flag that it needs.
+                Err(failure) if run.is_unfinished() && run.is_half_exchanged() => {
+                    Err(failure.hint(resume_hint(workload, location)))
+                }
+                Err(failure) if run.is_unfinished() => {
+                    let failure = failure.hint(resume_hint(workload, location));
+                    Err(with_last_resort(failure, run, workload, location))
+                }
                 result => result,
             }
         };
         undo.accepted = check(&undo, overrides).await?;
 
+        let clearance =
+            Box::pin(self.preflight(&[Remaining::of_undo(&undo, run)], overrides, journals))
+                .await?;
+        clearance.add_to(&mut undo);
+
         let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
-        if let Some(dry_run) = self.args.dry_run {
-            return self.show(&undo, draw, dry_run).await;
+        if self.args.is_dry_run() {
+            return self.print_dry_run(&undo, draw);
         }
 
-        self.check_permissions(&undo, journals).await?;
         let consent = if undo.phases.is_empty() {
             Consent::Earlier
         } else {
@@ -183,7 +197,17 @@ impl Change<'_> {
         if matches!(consent, Consent::Prompt) {
             check(&undo, &undo.overrides()).await?;
         }
-        self.execute_undo(undo, run, consent, journals).await
+        let undo = undo.ending_pause(run.pause_for_undo());
+        let Some(journal) = self.open_undo(&undo, run, journals).await? else {
+            return Ok(());
+        };
+        Box::pin(self.run_steps(
+            &undo.approve(consent),
+            journal,
+            journals,
+            &Interrupt::default(),
+        ))
+        .await
     }
 
     /// Refuses to restore a primary while another member may accept writes. This cannot be a
@@ -291,37 +315,57 @@ impl Change<'_> {
         Ok(found)
     }
 
-    async fn execute_undo(
+    /// Opens the journal of an undo; `None` if it has no steps, and only ends its run.
+    async fn open_undo<'j>(
         &self,
-        undo: Plan,
+        undo: &Plan,
         run: &Run,
-        consent: Consent,
-        journals: &Journals<'_>,
-    ) -> Result<(), Failure> {
+        journals: &'j Journals<'_>,
+    ) -> Result<Option<RunJournal<'j>>, Failure> {
         if undo.phases.is_empty() {
-            close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
+            let by = undo.id.clone();
+            close(run, JournalEvent::Undone { by }, journals).await?;
             self.context.conclude(&format!(
                 "run {} is ended, and has nothing to undo",
                 run.plan.id
             ));
-            return Ok(());
+            return Ok(None);
         }
-
-        let journal = journals
-            .open(undo.clone(), Some(run))
+        Box::pin(journals.open(undo.clone(), Some(run)))
             .await
-            .map_err(|error| journal_failure(&error))?;
-        let result = Box::pin(self.run_steps(
-            &undo.clone().approve(consent),
-            journal,
-            journals,
-            &Interrupt::default(),
-        ))
-        .await;
-        if result.is_err() {
-            self.close_if_too_late(&undo, journals).await;
-        }
-        result
+            .map(Some)
+            .map_err(|error| journal_failure(&error))
+    }
+
+    /// Runs the undo of a run that this process has just stopped. Neither the signal nor the
+    /// timeout that has stopped the run stops its undo.
+    async fn undo_automatically(
+        &self,
+        undo: Plan,
+        run: &Run,
+        journals: &Journals<'_>,
+        current: &RefCell<Run>,
+    ) -> Result<(), Failure> {
+        let undo = undo.ending_pause(Some(run.pause_for_undo().unwrap_or_default()));
+        // This process may have failed to release its own lock.
+        let journals = Journals {
+            take_over: journals.take_over || run.is_in_pause(),
+            ..journals.clone()
+        };
+        let Some(journal) = self.open_undo(&undo, run, &journals).await? else {
+            return Ok(());
+        };
+
+        let change = Change {
+            args: &ChangeArgs {
+                timeout: None,
+                ..self.args.clone()
+            },
+            ..*self
+        };
+        let approved = undo.approve(Consent::Earlier);
+        let interrupt = Interrupt::default();
+        Box::pin(change.run_to_end(&approved, journal, &journals, &interrupt, current)).await
     }
 
     /// Closes an undo whose run has passed its point of no return, so that `resume` continues the
@@ -377,7 +421,7 @@ impl Change<'_> {
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
             .await?;
-        self.require_no_terminating_claim(run, journals).await?;
+        self.require_bound_claims(run, journals).await?;
         if !self.applies_changes() {
             return Ok(());
         }
@@ -425,24 +469,29 @@ impl Change<'_> {
 
     /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes
     /// afterwards.
-    async fn require_no_terminating_claim(
+    async fn require_bound_claims(
         &self,
         run: &Run,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        let is_half_done = run
+        let is_replacing = run
             .plan
             .rebindings()
-            .any(|(step, _)| run.progress(step) != Progress::Done);
-        if run.irreversible_reason().is_some() && is_half_done {
-            let workload = &journals.workload;
-            let location = journals.location;
+            .any(|(step, _)| run.progress(step) == Progress::Began);
+        // A candidate that cannot get its volumes must not block all later changes of a working
+        // primary.
+        let has_failed = matches!(run.status(), RunStatus::Stopped { .. });
+        let is_only_candidate_left = has_failed && run.has_resumed_writes();
+        if (is_replacing || run.is_half_exchanged()) && !is_only_candidate_left {
             let failure = Failure::refused(
                 "the volumes are half exchanged, and no other command could bind them",
             );
-            return Err(failure
-                .hint(resume_hint(workload, location))
-                .hint(undo_hint(workload, location)));
+            return Err(with_recovery_hints(
+                failure,
+                Some(run),
+                &journals.workload,
+                journals.location,
+            ));
         }
 
         let swap = run
@@ -463,22 +512,21 @@ impl Change<'_> {
         let snapshot =
             Box::pin(LiveCluster::new(self.cluster, &run.plan, self.context.now).observe(reads))
                 .await?;
-        let mut claims = snapshot
+        let is_bound = |name: &str| {
+            snapshot.claims.iter().any(|claim| {
+                claim.meta.name == name && claim.phase == "Bound" && claim.meta.deleting.is_none()
+            })
+        };
+        let mut names = relocation
             .claims
             .iter()
-            .filter(|claim| claim.meta.deleting.is_some());
-        let Some(claim) = claims.find(|claim| {
-            relocation
-                .claims
-                .iter()
-                .any(|relocated| relocated.claim.name == claim.meta.name)
-        }) else {
+            .map(|relocated| &relocated.claim.name);
+        let Some(name) = names.find(|name| !is_bound(name)) else {
             return Ok(());
         };
-
         let why = format!(
-            "pvc/{} is terminating, so {} could start with an empty volume",
-            claim.meta.name, relocation.member
+            "pvc/{name} is half replaced, and no other command could give {} its volume",
+            relocation.member
         );
         let workload = &journals.workload;
         let location = journals.location;
@@ -496,9 +544,10 @@ impl Change<'_> {
         stop: &StopReason,
         run: &Run,
         journals: &Journals<'_>,
+        current: &RefCell<Run>,
     ) -> Result<(), Failure> {
         let undo = self
-            .plan_undo(run)
+            .read_in_pause(run, async || self.plan_undo(run).await)
             .await
             .map_err(|_| self.stop_failure(stop, run, journals))?;
         // The undo stores the sequence of the run, so that `resume` can still continue the
@@ -515,9 +564,26 @@ impl Change<'_> {
         } else {
             planner::possible_other_primary
         };
-        let objections = self
-            .undo_objections(&undo, run, find_writer, &Overrides::default(), journals)
+        // The way back of an exchange needs no consent while it loses nothing.
+        let is_lossless = self
+            .read_in_pause(run, async || self.is_way_back_lossless(run).await)
             .await;
+        let volume = matches!(is_lossless, Ok(true)).then_some(VolumeChoice::Old);
+        let permitted = Plan {
+            volume,
+            ..undo.clone()
+        };
+        let check = async || {
+            self.undo_objections(
+                &permitted,
+                run,
+                find_writer,
+                &Overrides::default(),
+                journals,
+            )
+            .await
+        };
+        let objections = self.read_in_pause(run, check).await;
         match objections.as_deref() {
             Ok([]) => {}
             Ok([Objection { reason: why, .. }, ..]) => {
@@ -529,22 +595,77 @@ impl Change<'_> {
             Err(_) => return Err(self.stop_failure(stop, run, journals)),
         }
 
+        if undo.rebindings().next().is_some() {
+            return Box::pin(self.return_to_old_volumes(undo, stop, run, journals, current)).await;
+        }
+
         let (kind, message) = super::report::describe_stop(stop, run);
         self.context
             .ui
             .warn(&text!("{}; undoing all steps", message));
-        // The timeout that stopped the run must not stop its undo.
-        let change = Change {
-            args: &ChangeArgs {
-                timeout: None,
-                ..self.args.clone()
-            },
-            ..*self
-        };
-        Box::pin(change.execute_undo(undo, run, Consent::Earlier, journals)).await?;
+        Box::pin(self.undo_automatically(undo, run, journals, current)).await?;
         Err(Failure::new(
             kind,
             text!("{}; all steps were undone", message),
+        ))
+    }
+
+    /// Whether the primary of an exchange cannot have started on the volumes of the candidate.
+    async fn is_way_back_lossless(&self, run: &Run) -> Result<bool, Failure> {
+        let Some((rebind, rebinding)) = run.plan.rebindings().next() else {
+            return Ok(false);
+        };
+        if run.progress(rebind) == Progress::Waiting {
+            return Ok(true);
+        }
+        let reads = RequiredReads {
+            pods: true,
+            claims: true,
+            ..RequiredReads::default()
+        };
+        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
+        let snapshot = Box::pin(target.observe(reads)).await?;
+        if snapshot
+            .pods
+            .iter()
+            .any(|pod| pod.name() == rebinding.member && pod.is_held_down())
+        {
+            return Ok(true);
+        }
+
+        // A PVC with its old volume has never had the new one.
+        let has_old_volume = |planned: &ReboundClaim| {
+            snapshot.claims.iter().any(|claim| {
+                claim.meta.name == planned.name
+                    && claim
+                        .volume
+                        .as_ref()
+                        .is_some_and(|volume| volume.0 == planned.from.name)
+            })
+        };
+        Ok(rebinding.claims.iter().any(has_old_volume))
+    }
+
+    async fn return_to_old_volumes(
+        &self,
+        way_back: Plan,
+        stop: &StopReason,
+        run: &Run,
+        journals: &Journals<'_>,
+        current: &RefCell<Run>,
+    ) -> Result<(), Failure> {
+        let (kind, message) = super::report::describe_stop(stop, run);
+        self.context.ui.warn(&text!(
+            "{}; the primary returns to its own volumes",
+            message
+        ));
+        Box::pin(self.undo_automatically(way_back, run, journals, current)).await?;
+        Err(Failure::new(
+            kind,
+            text!(
+                "{}; the primary has its own volumes again, and the candidate is fenced",
+                message
+            ),
         ))
     }
 }
@@ -598,9 +719,11 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
                 .plan
                 .phase_of(*step)
                 .is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
-            must_not_wait || (rolls_back && run.irreversible_reason().is_none())
+            must_not_wait
+                || run.is_stuck_between_volumes()
+                || (rolls_back && run.irreversible_reason().is_none())
         }
-        StopReason::Interrupted { .. } => must_not_wait,
+        StopReason::Interrupted { .. } => must_not_wait || run.way_out() == Some(WayOut::Undo),
         StopReason::Journal { .. } => false,
     }
 }

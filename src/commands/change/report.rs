@@ -8,13 +8,14 @@ use tokio::time::Instant;
 use super::Change;
 use crate::analyze::report::Report;
 use crate::analyze::{Analysis, Criteria};
+use crate::commands::cleanup::release_hint;
 use crate::commands::journal_args::with_recovery_hints;
 use crate::commands::plan_input::PlanInput;
 use crate::execute::StopReason;
 use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
-use crate::model::{HELPER_LABEL, Pod, Snapshot};
+use crate::model::{HELPER_LABEL, HOLD_FINALIZER, Pod, Snapshot};
 use crate::phrase::{self, CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
     Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef,
@@ -267,7 +268,6 @@ impl Change<'_> {
             .ui
             .print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
         if let Some((swap, relocation)) = run.plan.stage(Stage::Swap)
-            && !relocation.empty
             && let Some(downtime) = run.plan.downtime()
             && run.progress(*downtime.start()) == StepProgress::Done
             && run.progress(swap) != StepProgress::Done
@@ -276,6 +276,9 @@ impl Change<'_> {
                 "if {} is down, it stays down until you run `resume` or `undo`",
                 relocation.member
             ));
+        }
+        if matches!(stop, StopReason::Interrupted { .. }) && run.has_resumed_writes() {
+            self.context.ui.status("the pause of writes has ended");
         }
         if run.plan.is_recreation()
             && run.has_started_point_of_no_return()
@@ -387,6 +390,13 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
         {
             return free(kubectl("uncordon {}", &[&node.name]));
         }
+        if let Effect::Hold { member } = effect {
+            return Some(release_hint(
+                member.as_str(),
+                &run.plan.workload.namespace,
+                HOLD_FINALIZER,
+            ));
+        }
         let Effect::Relocate { stage, relocation } = effect else {
             return None;
         };
@@ -399,12 +409,7 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
             Some(text!("all volumes are kept; {} lists the copies", list))
         } else if *stage == Stage::Cordon {
             free(kubectl("uncordon {}", &[source]))
-        } else if *stage == Stage::BlockNode {
-            free(kubectl(
-                "taint nodes {} {}-",
-                &[source, &id.relocation_taint()],
-            ))
-        } else if *stage == Stage::Reserve && !relocation.is_in_place() {
+        } else if *stage == Stage::Reserve {
             free(kubectl(
                 "taint nodes {} {}-",
                 &[&relocation.target.node.name, &id.relocation_taint()],
@@ -414,29 +419,7 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
         }
     };
 
-    let is_unblocked = run
-        .plan
-        .stage(Stage::UnblockNode)
-        .is_some_and(|(step, _)| run.progress(step) == StepProgress::Done);
-    let is_removed = |effect: &&Effect| {
-        is_unblocked
-            && matches!(
-                effect,
-                Effect::Relocate {
-                    stage: Stage::BlockNode | Stage::Reserve,
-                    ..
-                }
-            )
-    };
-    let started = run
-        .plan
-        .steps()
-        .enumerate()
-        .filter(|(index, _)| run.progress(*index) != StepProgress::Waiting);
-    let hints = started
-        .map(|(_, step)| &step.effect)
-        .filter(|effect| !is_removed(effect))
-        .filter_map(hint);
+    let hints = run.lasting_effects().into_iter().filter_map(hint);
     hints.fold(Failure::new(kind, message), Failure::hint)
 }
 

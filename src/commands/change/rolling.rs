@@ -12,11 +12,12 @@ use crate::collect::members;
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote::plan_promotion;
 use crate::execute::Interrupt;
+use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Objection, Overrides, Snapshot, Workload};
 use crate::phrase::{self, Text, kubectl, text};
-use crate::plan::{Consent, Goal, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
+use crate::plan::{Consent, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
 use crate::view;
 use crate::view::restart::{Consequences, Outline};
@@ -32,7 +33,8 @@ const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, argum
     and Secrets; a wrong role or data directory there is not detected in advance";
 
 /// The step of each migration that concerns other users.
-const MIGRATION_TAINT: &str = "while a member is down, a taint keeps new pods off its node";
+const MIGRATION_TAINT: &str =
+    "just before a member starts, a taint keeps new pods off its target node";
 
 /// A rolling restart that is being planned or run.
 pub(in crate::commands) struct Rolling<'a> {
@@ -77,7 +79,7 @@ impl Rolling<'_> {
                 .actions
                 .insert(0, view::restart::Action::of(plan.clone()));
         }
-        let Some(consent) = self.confirm(&outline, journals).await? else {
+        let Some(consent) = self.confirm(&mut outline, journals).await? else {
             return Ok(());
         };
         let rollout = kubectl(
@@ -129,26 +131,18 @@ impl Rolling<'_> {
         }
     }
 
-    /// Checks the permissions for all actions, and asks; `None` in a dry run.
+    /// Runs the preflight for all actions, and asks; `None` in a dry run.
     async fn confirm(
         &self,
-        outline: &Outline,
+        outline: &mut Outline,
         journals: &Journals<'_>,
     ) -> Result<Option<Consent>, Failure> {
         let change = self.change;
-        if let Some(first) = outline.plans().next() {
-            let phases = outline.plans().flat_map(|plan| plan.phases.clone());
-            change
-                .check_permissions(&first.clone().with_phases(phases), journals)
-                .await?;
-            // An admission webhook must not refuse the template after the volumes have grown.
-            for plan in outline
-                .plans()
-                .filter(|plan| matches!(plan.goal, Goal::Resize(_)))
-            {
-                change.validate_on_server(plan).await?;
-            }
-        }
+        let runs: Vec<_> = outline.plans().map(Remaining::all).collect();
+        let clearance =
+            Box::pin(change.preflight(&runs, &self.restart.overrides, journals)).await?;
+        outline.accepted.extend(clearance.accepted);
+        outline.notes.extend(clearance.notes);
 
         let WorkloadRef {
             name, namespace, ..
@@ -157,9 +151,7 @@ impl Rolling<'_> {
             "run this {} on statefulset/{name}",
             self.restart.rolling.kind.noun()
         );
-        change
-            .confirm_outline(outline, &question, &change.place([namespace]))
-            .await
+        change.confirm_outline(outline, &question, &change.place([namespace]))
     }
 
     pub(super) fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
@@ -529,10 +521,10 @@ impl Confirmed<'_> {
             return Ok(false);
         }
 
-        let outline = rolling
+        let mut outline = rolling
             .outline(&self.snapshot, &schedule, Vec::new())
             .await?;
-        rolling.confirm(&outline, journals).await?;
+        rolling.confirm(&mut outline, journals).await?;
         self.rolling.restart.overrides = Overrides::Shown(outline.accepted);
         self.shown = schedule.actions;
         Ok(true)
@@ -612,11 +604,16 @@ impl Runs for Confirmed<'_> {
             plan.accepted.clone_from(accepted);
         }
 
-        // The outline had no plan for a switchover whose candidate was unknown, so its permissions
-        // are not checked yet.
+        // The outline had no plan for a switchover whose candidate was unknown, so it had no
+        // preflight yet.
         let shown = self.shown.remove(position);
         if matches!(shown, Action::Switchover { to: None, .. }) {
-            change.check_permissions(&plan, journals).await?;
+            let runs = [Remaining::all(&plan)];
+            let clearance =
+                Box::pin(change.preflight(&runs, &rolling.restart.overrides, journals)).await?;
+            for note in &clearance.notes {
+                change.context.ui.status(note);
+            }
         }
         self.has_expanded = action == Action::Expand;
         Ok(Next::Run(Box::new(plan.approve(self.consent))))

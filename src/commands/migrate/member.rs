@@ -146,12 +146,11 @@ impl Member<'_> {
 
     /// Shows the plan, asks, and runs it.
     pub(in crate::commands) async fn run(&self, workload: &Workload) -> Result<(), Failure> {
-        Box::pin(
-            self.change
-                .plan_and_run(WorkloadRef::of(workload), async || {
-                    self.plan(&self.read().await?).await
-                }),
-        )
+        Box::pin(self.change.plan_and_run(
+            WorkloadRef::of(workload),
+            &self.request.overrides,
+            async || self.plan(&self.read().await?).await,
+        ))
         .await
     }
 

@@ -8,9 +8,11 @@ use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::commands::change::{Change, Next, Runs, unless_interrupted};
 use crate::commands::plan_input::PlanInput;
 use crate::execute::Interrupt;
+use crate::execute::preflight::Remaining;
 use crate::failure::Failure;
 use crate::journal::Journals;
 use crate::model::{Objection, Overrides, PodName, Workload};
+use crate::phrase::text;
 use crate::plan::{MigrateOptions, Plan, Sequence, WorkloadRef};
 use crate::planner::Migrate;
 
@@ -147,7 +149,13 @@ impl<'a> Migrations<'a> {
             && let Ok(migration) = member.preview(&snapshot).await
         {
             let journals = &mut self.journals(set).await;
-            self.change.check_permissions(&migration, journals).await?;
+            let runs = [Remaining::all(&migration)];
+            let clearance = Box::pin(self.change.preflight(
+                &runs,
+                &self.request.overrides,
+                journals,
+            ))
+            .await?;
             let goal = &migration.goal;
             self.change.context.ui.status(&format!(
                 "{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"
@@ -157,6 +165,10 @@ impl<'a> Migrations<'a> {
             // The migration can be planned only after the switchover has run.
             if self.change.applies_changes() {
                 queue.push_back(Task::Migration);
+            } else {
+                for note in &clearance.notes {
+                    self.change.context.ui.status(&text!("{goal}: {}", note));
+                }
             }
             let mut tasks = Tasks {
                 migrations: self,
@@ -208,7 +220,7 @@ impl Runs for Tasks<'_> {
             let build_plan = async || {
                 Ok(Plan {
                     part_of: part_of.clone(),
-                    ..unless_interrupted(interrupt, plan()).await?
+                    ..Box::pin(unless_interrupted(interrupt, plan())).await?
                 })
             };
 
@@ -216,7 +228,13 @@ impl Runs for Tasks<'_> {
                 !refusal.objections.is_empty()
                     && !refusal.objections.iter().any(Objection::is_lasting)
             };
-            match Box::pin(member.change.approve(journals, build_plan)).await {
+            match Box::pin(
+                member
+                    .change
+                    .approve(journals, &member.request.overrides, build_plan),
+            )
+            .await
+            {
                 Ok(Some(approved)) => return Ok(Next::Run(Box::new(approved))),
                 Ok(None) => {}
                 // The pod of the old primary becomes ready a moment after its switchover.

@@ -22,7 +22,7 @@ use crate::analyze::{
 use crate::cluster::{Cluster, ClusterError, Scope, parse_duration};
 use crate::collect::{
     Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster,
-    read_diagnostics, select_on_node,
+    read_diagnostics, review_volume_access, select_on_node,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
@@ -282,6 +282,9 @@ impl<'a> StatusView<'a> {
             )
             .await?;
         }
+        if !self.names.is_empty() {
+            review_volume_access(cluster, &mut collected.snapshot).await;
+        }
         drop(progress);
 
         let traffic = cluster.traffic();
@@ -437,6 +440,13 @@ impl<'a> StatusView<'a> {
             }
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
+
+        // These gaps do not fail the check, and a list does not show their notes.
+        if self.args.check && self.names.is_empty() {
+            for gap in snapshot.gaps.iter().filter(|gap| gap.needs_cluster_role()) {
+                self.context.ui.status(&format!("not checked: {gap}"));
+            }
+        }
 
         let is_well = doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty();
         if !self.args.check || is_well {

@@ -85,15 +85,10 @@ fn clone(
         .containers
         .iter()
         .flat_map(|container| &container.mounts);
-    let is_on_pvc = |volume: &String| {
-        request
-            .workload
-            .claim_templates
-            .iter()
-            .any(|template| template.name == *volume)
-    };
     mounts
-        .find(|(volume, path)| is_on_pvc(volume) && directory.starts_with(path))
+        .find(|(volume, path)| {
+            request.workload.has_claim_for(volume) && directory.starts_with(path)
+        })
         .ok_or("its data directory is unknown")?;
 
     // Only replicas have the credentials. Without another one they are saved on the primary, as a

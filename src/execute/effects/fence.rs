@@ -1,90 +1,83 @@
-//! Takes the volumes from a member, lends them to a helper pod, and returns them. [`FENCE_LABEL`]
-//! explains why that keeps it from starting.
+//! The fence keeps a member down after its run has ended.
 //!
-//! ```text
-//!             PV refers to          PVC of the member
-//! in use      that PVC              Bound
-//! fenced      no existing PVC       Lost
-//! lent        a temporary PVC       Lost
-//! ```
+//! Each of its PVs is bound to a keeper, so its own PVCs are `Lost`: see [`FENCE_LABEL`]. For a
+//! user without rights on PVs, the fence is a hold that stays.
 
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
-use serde_json::json;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::{Value, json};
 
 use super::StageProgress;
-use super::migrate::{BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim};
-use crate::cluster::{Api, Cluster, ClusterError, Pv, Pvc, RequestMode};
+use super::binding::{Bindings, RETRY_ANNOTATION, is_kept};
+use super::hold::Hold;
+use super::replacement::next_claim;
+use crate::cluster::{ClusterError, Pv, Pvc};
 use crate::model::{
-    FENCE_LABEL, FENCED_UID, HELPER_LABEL, Namespace, POSITION_ANNOTATION, is_fence_reference,
-    lent_claim_name,
+    FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, KEEPER_LABEL, POSITION_ANNOTATION, keeper_name,
 };
 use crate::phrase::text;
-use crate::plan::{BoundVolume, RunId};
+use crate::plan::BoundVolume;
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
-pub(super) const EXPLANATION: &str = "Lost on purpose, so that a former primary cannot start. Do \
-    not delete it; see kubectl stateful status.";
+const EXPLANATION: &str = "Lost on purpose, so that a former primary cannot start. Do not delete \
+    it; see kubectl stateful status.";
 
 /// Whether the member of a PV cannot start with it.
 pub(super) fn is_fenced(volume: &Pv) -> bool {
-    let name = volume
-        .claim_ref()
-        .and_then(|claim| claim.name.as_deref())
-        .unwrap_or_default();
-    volume.label(FENCE_LABEL).is_some() && is_fence_reference(name, volume.claim_uid())
+    volume.label(FENCE_LABEL).is_some() && is_kept(volume)
+}
+
+/// The manifest of the PVC that keeps a volume which was taken from `claim`.
+pub(in crate::execute) fn keeper_claim(claim: &Pvc, volume: &Pv) -> Value {
+    let mut keeper = next_claim(claim, volume);
+    keeper["metadata"]["name"] = json!(keeper_name(claim.name(), volume.name()));
+    keeper["metadata"]["labels"][KEEPER_LABEL] = json!(volume.uid());
+    keeper
 }
 
 /// The volumes of one member.
 pub(in crate::execute) struct Fence<'a> {
-    pub(in crate::execute) cluster: &'a Cluster,
-    pub(in crate::execute) namespace: &'a Namespace,
+    pub(in crate::execute) bindings: Bindings<'a>,
     pub(in crate::execute) volumes: &'a [BoundVolume],
 }
 
 impl Fence<'_> {
-    /// Done when no PVC is bound any more.
-    pub(in crate::execute) async fn raise(
-        &self,
-        mode: RequestMode,
-    ) -> Result<StageProgress, ClusterError> {
+    /// Done when no PVC of the member is bound any more.
+    pub(in crate::execute) async fn raise(&self) -> Result<StageProgress, ClusterError> {
+        let bindings = self.bindings;
+        let mut taken = Vec::new();
         for planned in self.volumes {
-            let (claim, mut volume) = self.read(planned).await?;
-            if !is_fenced(&volume) {
-                if volume.claim_uid() != claim.uid() {
-                    return Err(ClusterError::Conflict(format!(
-                        "pv/{} is not bound to pvc/{}",
-                        volume.name(),
-                        claim.name()
-                    )));
-                }
-                volume = self.unbind(&volume, mode).await?;
-            }
-            if mode == RequestMode::DryRun {
-                continue;
-            }
-            if claim.phase() == "Bound" {
-                self.claims()
-                    .annotate(
-                        &claim,
-                        json!({
-                            FENCE_LABEL: EXPLANATION,
-                            POSITION_ANNOTATION: null,
-                            RETRY_ANNOTATION: claim.version(),
-                        }),
-                    )
-                    .await?;
+            let (claim, volume) = self.read(planned).await?;
+            let volume = if volume.is_terminating() && !is_kept(&volume) {
+                bindings.hand_to_keeper(&volume, &claim).await?
+            } else {
+                bindings.take_away(&volume, claim.name()).await?
+            };
+            taken.push((claim, volume));
+        }
+
+        for (claim, volume) in &taken {
+            if claim.phase() != "Lost" {
+                let marks = json!({
+                    FENCE_LABEL: EXPLANATION,
+                    POSITION_ANNOTATION: null,
+                    RETRY_ANNOTATION: claim.version(),
+                });
+                bindings.claims().annotate(claim, marks).await?;
                 return Ok(StageProgress::Waiting(text!(
                     "pvc/{} is still bound to pv/{}",
                     claim.name(),
                     volume.name()
                 )));
             }
-            self.claims()
-                .annotate(
-                    &claim,
-                    json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null}),
-                )
+            let marks = json!({FENCE_LABEL: EXPLANATION, RETRY_ANNOTATION: null});
+            bindings.claims().annotate(claim, marks).await?;
+
+            // A volume that comes from another member has a keeper under that name.
+            bindings
+                .delete_keepers(volume, Some(volume.claim_name()))
                 .await?;
+            complete!(bindings.keep(volume, claim));
         }
         Ok(StageProgress::Done)
     }
@@ -93,35 +86,51 @@ impl Fence<'_> {
     pub(in crate::execute) async fn lift(&self) -> Result<StageProgress, ClusterError> {
         for planned in self.volumes {
             let (claim, volume) = self.read(planned).await?;
-            if is_fenced(&volume) {
-                self.refer(&volume, claim.name(), Some(claim.uid())).await?;
-            }
-            // A provisioner erases a PV with the policy `Delete` while its phase is still
-            // `Released`.
-            if is_fenced(&volume) || claim.phase() != "Bound" || volume.phase() != "Bound" {
-                self.claims()
-                    .annotate(&claim, json!({RETRY_ANNOTATION: claim.version()}))
-                    .await?;
-                return Ok(StageProgress::Waiting(text!(
-                    "pvc/{} is not bound yet",
+            if claim.is_terminating() {
+                return Err(ClusterError::Conflict(format!(
+                    "pvc/{} is terminating",
                     claim.name()
                 )));
             }
-            if let Some(policy) = volume.label(FENCE_LABEL) {
-                let patch = json!({
-                    "metadata": {"labels": {FENCE_LABEL: null}},
-                    "spec": {"persistentVolumeReclaimPolicy": policy},
-                });
-                self.persistent_volumes()
-                    .patch_unchanged(&volume, patch)
-                    .await?;
+            if is_kept(&volume) {
+                self.require_unused(volume.claim_name()).await?;
             }
-            self.claims()
-                .annotate(
-                    &claim,
-                    json!({FENCE_LABEL: null, POSITION_ANNOTATION: null, RETRY_ANNOTATION: null}),
-                )
-                .await?;
+            complete!(self.bindings.bind(&volume, &claim));
+            self.bindings.settle(claim.name()).await?;
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// People may look at a fenced volume through its keeper.
+    async fn require_unused(&self, keeper: &str) -> Result<(), ClusterError> {
+        let Bindings { cluster, workload } = self.bindings;
+        let pods = cluster
+            .namespaced::<Pod>(&workload.namespace)
+            .list()
+            .await?;
+        match pods
+            .iter()
+            .find(|pod| pod.may_run() && pod.uses_claim(keeper))
+        {
+            Some(pod) => Err(ClusterError::Conflict(format!(
+                "pod/{} uses pvc/{keeper}",
+                pod.name()
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Done when a helper pod can mount the volumes through their keepers.
+    pub(super) async fn require_keepers(&self) -> Result<StageProgress, ClusterError> {
+        for planned in self.volumes {
+            let (claim, volume) = self.read(planned).await?;
+            if !is_fenced(&volume) {
+                return Err(ClusterError::Conflict(format!(
+                    "pv/{} is no longer fenced",
+                    volume.name()
+                )));
+            }
+            complete!(self.bindings.bind_to_keeper(&volume, &claim));
         }
         Ok(StageProgress::Done)
     }
@@ -134,91 +143,32 @@ impl Fence<'_> {
         let Some(first) = self.volumes.first() else {
             return Ok(());
         };
-        self.claims()
-            .annotate(
-                &self.read(first).await?.0,
-                json!({POSITION_ANNOTATION: report}),
-            )
+        let (claim, _) = self.read(first).await?;
+        self.bindings
+            .claims()
+            .annotate(&claim, json!({POSITION_ANNOTATION: report}))
             .await
     }
 
-    /// Binds each fenced PV to a temporary PVC.
-    pub(super) async fn lend(&self, run: &RunId) -> Result<StageProgress, ClusterError> {
-        for planned in self.volumes {
-            let ((claim, volume), name) = (
-                self.read(planned).await?,
-                lent_claim_name(&planned.claim.name),
-            );
-            if !is_fenced(&volume) {
-                return Err(ClusterError::Conflict(format!(
-                    "pv/{} is no longer fenced",
-                    volume.name()
-                )));
-            }
-            match self.claims().find(&name).await? {
-                Some(lent) if lent.is_terminating() => {}
-                Some(lent) if lent.phase() == "Bound" && volume.claim_uid() == lent.uid() => {
-                    continue;
-                }
-                Some(lent) => {
-                    self.refer(&volume, &name, Some(lent.uid())).await?;
-                    self.claims()
-                        .annotate(&lent, json!({RETRY_ANNOTATION: lent.version()}))
-                        .await?;
-                }
-                None => {
-                    self.refer(&volume, &name, None).await?;
-                    let mut manifest = replacement_claim(&claim, Some(volume.name()));
-                    manifest["metadata"] = json!({"name": name, "labels": {HELPER_LABEL: run}});
-                    self.claims().create(&manifest).await?;
-                }
-            }
-            return Ok(StageProgress::Waiting(text!("pvc/{name} is not bound yet")));
-        }
-        Ok(StageProgress::Done)
-    }
+    /// Reads a PVC and its PV, which must not belong to another PVC by now.
+    async fn read(&self, planned: &BoundVolume) -> Result<(Pvc, Pv), ClusterError> {
+        let BoundVolume { claim, volume } = planned;
+        let volume = self
+            .bindings
+            .volumes()
+            .get_same(&volume.name, &volume.uid)
+            .await?;
+        let claim = self
+            .bindings
+            .claims()
+            .get_same(&claim.name, &claim.uid)
+            .await?;
 
-    /// Deletes the temporary PVCs. The volumes stay fenced.
-    pub(super) async fn take_back(&self) -> Result<(), ClusterError> {
-        for BoundVolume { claim, volume } in self.volumes {
-            let name = lent_claim_name(&claim.name);
-            let is_lent = |volume: &Pv| {
-                volume.claim_ref().is_some_and(|to| {
-                    to.name.as_ref() == Some(&name)
-                        && to.namespace.as_deref() == Some(self.namespace.as_str())
-                })
-            };
-            if let Some(volume) = self
-                .persistent_volumes()
-                .find_same(&volume.name, &volume.uid)
-                .await?
-                .filter(is_lent)
-            {
-                self.refer(&volume, &claim.name, Some(FENCED_UID)).await?;
-            }
-            if let Some(lent) = self
-                .claims()
-                .find(&name)
-                .await?
-                .filter(|lent| lent.label(HELPER_LABEL).is_some())
-            {
-                self.claims().delete(&name, lent.uid()).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn read(
-        &self,
-        BoundVolume { claim, volume }: &BoundVolume,
-    ) -> Result<(Pvc, Pv), ClusterError> {
-        let (claims, volumes) = (self.claims(), self.persistent_volumes());
-        let (claim, volume) = tokio::try_join!(
-            claims.get_same(&claim.name, &claim.uid),
-            volumes.get_same(&volume.name, &volume.uid)
-        )?;
-        let namespace = volume.claim_ref().and_then(|to| to.namespace.as_deref());
-        if claim.volume_name() != volume.name() || namespace != Some(self.namespace.as_str()) {
+        let is_own = is_kept(&volume) || volume.claim_name() == claim.name();
+        if claim.volume_name() != volume.name()
+            || !self.bindings.is_in_namespace(&volume)
+            || !is_own
+        {
             return Err(ClusterError::Conflict(format!(
                 "pv/{} is not the volume of pvc/{}",
                 volume.name(),
@@ -227,43 +177,46 @@ impl Fence<'_> {
         }
         Ok((claim, volume))
     }
+}
 
-    /// One patch: with the policy `Delete`, a PV without its PVC would be erased.
-    pub(super) async fn unbind(&self, volume: &Pv, mode: RequestMode) -> Result<Pv, ClusterError> {
-        let patch = json!({
-            "metadata": {
-                "labels": {FENCE_LABEL: volume.label(FENCE_LABEL).or(volume.reclaim_policy())},
-            },
-            "spec": {"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"uid": FENCED_UID}},
-        });
-        self.persistent_volumes()
-            .with_mode(mode)
-            .patch_unchanged(volume, patch)
-            .await
+/// Fences a member by its pod. A later step deletes a pod that runs.
+///
+/// A terminating pod takes no new finalizer, so its successor is held. That cannot start while the
+/// volumes are on a node that is down, and the promotion checks that it has never run.
+pub(in crate::execute) async fn raise_on_pod(
+    hold: Hold<'_>,
+    now: Timestamp,
+) -> Result<StageProgress, ClusterError> {
+    let member = hold.member;
+    let mut found = hold.pod().await?;
+    if let Some(pod) = &found
+        && let Some(end_of_grace) = &pod.metadata.deletion_timestamp
+    {
+        if pod.has_finalizer(FENCE_FINALIZER) {
+            return Ok(StageProgress::Done);
+        }
+        // The hold of an abandoned run becomes the fence, which `cleanup` does not end.
+        if pod.has_finalizer(HOLD_FINALIZER) {
+            let patch = json!({"metadata": {"labels": {FENCE_LABEL: "true"}}});
+            hold.pods().patch_unchanged(pod, patch).await?;
+            return Ok(StageProgress::Done);
+        }
+        if end_of_grace.0 < now {
+            hold.pods()
+                .delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0}))
+                .await?;
+        }
+        found = hold.successor_of(pod).await?;
     }
 
-    /// Without a uid, the PV is reserved for the next PVC of that name. The controller may clear a
-    /// reference that it has set itself.
-    pub(super) async fn refer(
-        &self,
-        volume: &Pv,
-        name: &str,
-        uid: Option<&str>,
-    ) -> Result<Pv, ClusterError> {
-        let patch = json!({
-            "metadata": {"annotations": {BOUND_BY_CONTROLLER: null}},
-            "spec": {"claimRef": {"name": name, "uid": uid, "resourceVersion": null}},
-        });
-        self.persistent_volumes()
-            .patch_unchanged(volume, patch)
-            .await
+    let Some(pod) = found else {
+        return Ok(StageProgress::Waiting(text!("{member} has no new pod yet")));
+    };
+    hold.add(&pod, FENCE_FINALIZER).await?;
+    if pod.phase() == "Pending" {
+        hold.pods()
+            .delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 1}))
+            .await?;
     }
-
-    pub(super) fn claims(&self) -> Api<'_, PersistentVolumeClaim> {
-        self.cluster.namespaced(self.namespace)
-    }
-
-    pub(super) fn persistent_volumes(&self) -> Api<'_, PersistentVolume> {
-        self.cluster.cluster_scoped()
-    }
+    Ok(StageProgress::Done)
 }

@@ -1,20 +1,19 @@
 //! Helper pods: they mount the volumes of a member that does not run. Each is made from the pod
 //! template of the StatefulSet, with another command.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
+use super::binding::Bindings;
 use super::fence::Fence;
 use super::pod_template::{
     self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context,
 };
-use super::{StageProgress, elements, pick, statefulset};
+use super::{StageProgress, elements, labels, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
-use crate::model::{HELPER_LABEL, copy_claim_name, lent_claim_name};
+use crate::model::{HELPER_LABEL, MESH_OPT_OUTS, copy_claim_name, keeper_name};
 use crate::phrase::text;
-use crate::plan::{BoundVolume, HelperPod, HelperVolumes, RunId, WorkloadRef};
+use crate::plan::{HelperPod, HelperVolumes, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
 const POD_FIELDS: &[&str] = &[
@@ -90,11 +89,10 @@ pub(in crate::execute) async fn create(
     }
 
     let fence = Fence {
-        cluster,
-        namespace: &workload.namespace,
+        bindings: Bindings { cluster, workload },
         volumes: helper.volumes.fenced(),
     };
-    if let StageProgress::Waiting(why) = fence.lend(run).await? {
+    if let StageProgress::Waiting(why) = fence.require_keepers().await? {
         return Ok(HelperState::Starting(why.without_flags()));
     }
 
@@ -111,7 +109,7 @@ pub(in crate::execute) async fn create(
         }
     }
 
-    let pod = manifest(set.json(), helper, argv, run).map_err(ClusterError::Malformed)?;
+    let pod = build(cluster, workload, run, helper, argv).await?;
     cluster
         .namespaced::<Pod>(&workload.namespace)
         .create(&pod)
@@ -119,6 +117,20 @@ pub(in crate::execute) async fn create(
     Ok(HelperState::Starting(
         "the helper pod is starting".to_owned(),
     ))
+}
+
+/// The manifest with which a helper pod is created.
+pub(in crate::execute) async fn build(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    run: &RunId,
+    helper: &HelperPod,
+    argv: &[String],
+) -> Result<Value, ClusterError> {
+    let set = statefulset::read(cluster, workload).await?;
+    let mut pod = manifest(set.json(), helper, argv).map_err(ClusterError::Malformed)?;
+    pod["metadata"]["labels"] = json!(labels::of_pods(cluster, workload, run).await?);
+    Ok(pod)
 }
 
 /// What a helper pod that has succeeded reports to the user, if anything.
@@ -151,7 +163,7 @@ fn last_message(pod: &Stored<Pod>) -> Option<&str> {
         .as_str()
 }
 
-/// Deletes a helper pod of any run, and then the temporary PVCs of its `fenced` volumes.
+/// Deletes a helper pod of any run. Done when it is gone.
 ///
 /// # Errors
 /// If it cannot be deleted, or the pod is not a helper pod.
@@ -159,7 +171,6 @@ pub(in crate::execute) async fn delete(
     cluster: &Cluster,
     workload: &WorkloadRef,
     name: &str,
-    fenced: &[BoundVolume],
 ) -> Result<StageProgress, ClusterError> {
     if let Some(pod) = find(cluster, workload, name).await? {
         // No member uses the volumes of a helper pod, so its deletion need not wait for a kubelet
@@ -173,21 +184,51 @@ pub(in crate::execute) async fn delete(
             .namespaced::<Pod>(&workload.namespace)
             .delete_with(name, pod.uid(), options)
             .await?;
-        if !fenced.is_empty() {
-            return Ok(StageProgress::Waiting(text!(
-                "helper pod {name} still exists"
-            )));
-        }
+        return Ok(StageProgress::Waiting(text!(
+            "helper pod {name} still exists"
+        )));
     }
-
-    Fence {
-        cluster,
-        namespace: &workload.namespace,
-        volumes: fenced,
-    }
-    .take_back()
-    .await?;
     Ok(StageProgress::Done)
+}
+
+/// Deletes the helper and copy pods of a run, without waiting for their kubelets.
+///
+/// # Errors
+/// The first reason why a pod remains.
+pub(crate) async fn force_delete_all(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    run: &RunId,
+) -> Result<(), ClusterError> {
+    let pods = cluster.namespaced::<Pod>(&workload.namespace);
+    let claims = cluster
+        .namespaced::<PersistentVolumeClaim>(&workload.namespace)
+        .list()
+        .await?;
+
+    let mut result = Ok(());
+    for pod in pods.list_labelled(HELPER_LABEL, &run.0).await? {
+        if !pod.is_owned_by(&workload.uid) {
+            continue;
+        }
+        // The pod may be all that keeps such a PVC, and with it a member from starting empty.
+        let terminating = claims
+            .iter()
+            .find(|claim| claim.is_terminating() && pod.uses_claim(claim.name()));
+        let deleted = match terminating {
+            Some(claim) => Err(ClusterError::Conflict(format!(
+                "pod/{} keeps the terminating pvc/{}",
+                pod.name(),
+                claim.name()
+            ))),
+            None => {
+                pods.delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0}))
+                    .await
+            }
+        };
+        result = result.and(deleted);
+    }
+    result
 }
 
 /// The PVCs of a member that is added, as the StatefulSet controller would create them.
@@ -243,16 +284,6 @@ async fn find(
     Ok(pod)
 }
 
-/// The labels of a helper pod: none of the StatefulSet, so that no Service and no PDB selects it.
-pub(super) fn labels(run: &RunId) -> BTreeMap<String, String> {
-    [
-        (HELPER_LABEL, run.0.as_str()),
-        ("app.kubernetes.io/managed-by", "kubectl-stateful"),
-    ]
-    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-    .into()
-}
-
 /// The state of a helper pod; `None` if it failed.
 fn state(pod: &Stored<Pod>) -> Option<HelperState> {
     let reason = match pod.phase() {
@@ -297,31 +328,50 @@ fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> 
         .collect()
 }
 
+/// The volumes with the data of the member, each with the PVC through which the helper pod mounts
+/// it.
+fn data_volumes(set: &Value, helper: &HelperPod) -> Vec<Value> {
+    let spec = &set["spec"];
+    let mut claims = Vec::new();
+    for template in elements(&spec["volumeClaimTemplates"]) {
+        if let Some(name) = template["metadata"]["name"].as_str() {
+            claims.push((name, format!("{name}-{}", helper.member)));
+        }
+    }
+    // A plain PVC belongs to a member only if no other one shares it.
+    let fenced = helper.volumes.fenced();
+    let are_own = claims.is_empty() && spec["replicas"] == 1;
+    for volume in elements(&spec["template"]["spec"]["volumes"]) {
+        if let Some(name) = volume["name"].as_str()
+            && let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str()
+            && (are_own || fenced.iter().any(|bound| bound.claim.name == claim))
+        {
+            claims.push((name, claim.to_owned()));
+        }
+    }
+
+    let mut volumes = Vec::new();
+    for (name, mut claim) in claims {
+        if helper.volumes == HelperVolumes::Replacements {
+            claim = copy_claim_name(&claim);
+        } else if let Some(bound) = fenced.iter().find(|bound| bound.claim.name == claim) {
+            claim = keeper_name(&claim, &bound.volume.name);
+        }
+        volumes.push(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}));
+    }
+    volumes
+}
+
 /// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment
 /// and data, but the command `argv`. The values of the environment are only copied.
-fn manifest(
-    set: &Value,
-    helper: &HelperPod,
-    argv: &[String],
-    run: &RunId,
-) -> Result<Value, String> {
+fn manifest(set: &Value, helper: &HelperPod, argv: &[String]) -> Result<Value, String> {
     let template = &set["spec"]["template"]["spec"];
     let server = pod_template::container(template, helper.container.as_str())?;
 
-    let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
-        let name = template["metadata"]["name"].as_str()?;
-        let claim = format!("{name}-{}", helper.member);
-        let claim = match helper.volumes {
-            HelperVolumes::Fenced(_) => lent_claim_name(&claim),
-            HelperVolumes::Replacements => copy_claim_name(&claim),
-            HelperVolumes::First => claim,
-        };
-        Some(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
-    });
     let has = |volumes: &[Value], named: &Value| {
         volumes.iter().any(|volume| volume["name"] == named["name"])
     };
-    let mut volumes: Vec<Value> = claimed.collect();
+    let mut volumes = data_volumes(set, helper);
     let others = elements(&template["volumes"]).filter(|volume| !has(&volumes, volume));
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
 
@@ -353,13 +403,20 @@ fn manifest(
     spec["restartPolicy"] = json!("Never");
     spec["automountServiceAccountToken"] = json!(false);
 
+    let mut annotations = pod_template::autoscaler_annotations();
+    annotations[OPERATION_ANNOTATION] = json!(helper.operation.to_string());
+    for &(key, value) in MESH_OPT_OUTS {
+        if set["spec"]["template"]["metadata"]["annotations"][key] == value {
+            annotations[key] = json!(value);
+        }
+    }
+
     Ok(json!({
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "name": helper.name,
-            "labels": labels(run),
-            "annotations": {OPERATION_ANNOTATION: helper.operation.to_string()},
+            "annotations": annotations,
             "ownerReferences": [{
                 "apiVersion": "apps/v1", "kind": "StatefulSet",
                 "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
@@ -372,7 +429,7 @@ fn manifest(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{ObjectRef, Operation, Process};
+    use crate::plan::{BoundVolume, ObjectRef, Operation, Process};
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {
@@ -428,13 +485,7 @@ mod tests {
             port: None,
         };
         let argv = ["sh", "-c", "true"].map(str::to_owned);
-        manifest(
-            set,
-            &helper,
-            &argv,
-            &RunId("20261121-093015-001".to_owned()),
-        )
-        .expect("a pod")
+        manifest(set, &helper, &argv).expect("a pod")
     }
 
     #[test]
@@ -458,7 +509,8 @@ mod tests {
                 "template": {
                     "metadata": {"labels": {"app": "db"}},
                     "spec": {
-                        "securityContext": {"fsGroup": 999},
+                        "securityContext": {"fsGroup": 999, "seLinuxChangePolicy": "Recursive"},
+                        "hostUsers": false,
                         "affinity": {},
                         "initContainers": [{"name": "init"}],
                         "volumes": [{"name": "conf", "configMap": {"name": "conf"}}],
@@ -481,13 +533,10 @@ mod tests {
             },
         });
         let pod = build_manifest(&set);
+        assert_eq!(pod["spec"]["hostUsers"], false);
         assert_eq!(
-            pod["metadata"]["labels"],
-            json!({
-                HELPER_LABEL: "20261121-093015-001",
-                "app.kubernetes.io/managed-by": "kubectl-stateful",
-            }),
-            "no labels of the StatefulSet: no Service and no PDB may select it"
+            pod["spec"]["securityContext"]["seLinuxChangePolicy"],
+            "Recursive"
         );
         assert_eq!(
             pod["spec"]["containers"],
@@ -503,7 +552,7 @@ mod tests {
             json!([
                 {
                     "name": "data",
-                    "persistentVolumeClaim": {"claimName": "kubectl-stateful-fenced-data-db-0"},
+                    "persistentVolumeClaim": {"claimName": keeper_name("data-db-0", "pv")},
                 },
                 {"name": "conf", "configMap": {"name": "conf"}},
             ])
@@ -517,5 +566,20 @@ mod tests {
             (&pod["spec"]["nodeName"], &pod["spec"]["restartPolicy"]),
             (&json!("n1"), &json!("Never"))
         );
+    }
+
+    #[test]
+    fn a_helper_pod_opts_out_of_a_mesh_only_with_its_members() {
+        let of_members =
+            json!({"sidecar.istio.io/inject": "false", "linkerd.io/inject": "enabled"});
+        let template = json!({
+            "metadata": {"annotations": of_members},
+            "spec": {"containers": [{"name": "postgres"}]},
+        });
+        let pod = build_manifest(&json!({"spec": {"template": template}}));
+        let annotations = &pod["metadata"]["annotations"];
+        assert_eq!(annotations["sidecar.istio.io/inject"], "false");
+        assert_eq!(annotations["linkerd.io/inject"], Value::Null);
+        assert_eq!(annotations["karpenter.sh/do-not-disrupt"], "true");
     }
 }

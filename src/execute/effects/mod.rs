@@ -15,14 +15,17 @@ macro_rules! complete {
     };
 }
 
+pub(super) mod binding;
 pub(super) mod fence;
-pub(super) mod helper;
+pub(crate) mod helper;
+pub(super) mod hold;
+pub(super) mod labels;
 pub(super) mod migrate;
 pub(crate) mod network_policies;
 pub(super) mod nodes;
 pub(crate) mod pod_template;
-mod rebind;
 pub(crate) mod recreate;
+pub(super) mod replacement;
 pub(crate) mod resize;
 pub(crate) mod rollout;
 pub(super) mod routing;
@@ -30,6 +33,7 @@ pub(crate) mod statefulset;
 pub(crate) mod volume_snapshots;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
@@ -56,6 +60,12 @@ pub(crate) async fn is_allowed(
     namespace: &Namespace,
     permission: &Permission,
 ) -> Result<bool, ClusterError> {
+    // With a namespace, a RoleBinding would count for objects that are in none.
+    let namespace = if permission.is_cluster_scoped() {
+        ""
+    } else {
+        namespace.as_str()
+    };
     let attributes = json!({
         "namespace": namespace, "verb": permission.verb, "group": permission.group,
         "resource": permission.resource, "subresource": permission.subresource,
@@ -68,10 +78,14 @@ pub(crate) async fn is_allowed(
 
 /// Whether a selector matches these labels. A missing one matches all.
 fn selects(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+    to_selector(selector.cloned().unwrap_or_default()).matches(labels)
+}
+
+fn to_selector(selector: LabelSelector) -> Selector {
     let LabelSelector {
         match_labels,
         match_expressions,
-    } = selector.cloned().unwrap_or_default();
+    } = selector;
     let requirement = |expression: LabelSelectorRequirement| Requirement {
         key: expression.key,
         operator: expression.operator,
@@ -86,7 +100,6 @@ fn selects(selector: Option<&LabelSelector>, labels: &BTreeMap<String, String>) 
         labels: match_labels.unwrap_or_default(),
         expressions,
     }
-    .matches(labels)
 }
 
 /// Copies these fields of a JSON object.
@@ -98,11 +111,27 @@ fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
 }
 
 /// The elements of a JSON list, which may be missing.
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
 /// Removes a field of the object at a JSON pointer, and returns its value.
 fn remove(object: &mut Value, pointer: &str, field: &str) -> Option<Value> {
     object.pointer_mut(pointer)?.as_object_mut()?.remove(field)
+}
+
+/// Reads until something is found; `None` after `limit`. It is for waits of milliseconds while a
+/// member is down, which another attempt of the whole step would prolong.
+async fn poll<T>(
+    limit: Duration,
+    read: impl AsyncFn() -> Result<Option<T>, ClusterError>,
+) -> Result<Option<T>, ClusterError> {
+    let deadline = tokio::time::Instant::now() + limit;
+    loop {
+        let found = read().await?;
+        if found.is_some() || tokio::time::Instant::now() >= deadline {
+            return Ok(found);
+        }
+        tokio::time::sleep(Duration::from_millis(25)).await;
+    }
 }

@@ -1,52 +1,46 @@
-//! Finds `NetworkPolicies` that block the pods of this program: these have none of the
-//! StatefulSet's labels, and a dropped packet reports no reason.
-
-use std::collections::BTreeMap;
+//! Finds `NetworkPolicies` that block the pods of this program: the rules for the members do not
+//! select them, and a dropped packet reports no reason.
 
 use itertools::Itertools;
 
-use super::helper;
+use super::labels;
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Namespace, NetworkPolicy, Snapshot, blocking_connection};
-use crate::plan::RunId;
+use crate::model::{Labels, Namespace, NetworkPolicy, Snapshot, blocking_connection};
+use crate::plan::{RunId, WorkloadRef};
 use crate::wire;
-
-type Labels = BTreeMap<String, String>;
 
 /// Names the policies that allow no connection from the helper pod of a run to a port of a member
 /// with these labels.
 pub(crate) async fn blocking_helper_pod(
     cluster: &Cluster,
-    namespace: &Namespace,
+    workload: &WorkloadRef,
     run: &RunId,
     member: &Labels,
     port: u16,
 ) -> Result<Vec<String>, ClusterError> {
-    let policies = list(cluster, namespace).await?;
-    Ok(
-        blocking_connection(&policies, &helper::labels(run), member, port)
-            .into_iter()
-            .map(str::to_owned)
-            .collect(),
-    )
+    let policies = list(cluster, &workload.namespace).await?;
+    let helper = labels::of_pods(cluster, workload, run).await?;
+    Ok(blocking_connection(&policies, &helper, member, port)
+        .into_iter()
+        .map(str::to_owned)
+        .collect())
 }
 
 /// Names the policies that apply to the copy pods, as the end of an error message. Empty if there
 /// are none.
-pub(super) async fn hint_for_copy_pods(cluster: &Cluster, namespace: &Namespace) -> String {
-    let policies = match list(cluster, namespace).await {
-        Ok(policies) => policies,
+pub(super) async fn hint_for_copy_pods(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    run: &RunId,
+) -> String {
+    let names = match isolating_copy_pods(cluster, workload, run).await {
+        Ok(names) => names,
         Err(error) => {
             return format!(
                 "; it is unknown whether a NetworkPolicy blocks the pods that copy ({error})"
             );
         }
     };
-    let names = policies
-        .iter()
-        .filter(|policy| policy.pods.matches(&Labels::new()))
-        .map(|policy| &policy.meta.name)
-        .join(", ");
     if names.is_empty() {
         return names;
     }
@@ -54,6 +48,20 @@ pub(super) async fn hint_for_copy_pods(cluster: &Cluster, namespace: &Namespace)
         "; NetworkPolicy {names} applies to the pods that copy: allow traffic between pods with \
          the label app.kubernetes.io/managed-by=kubectl-stateful"
     )
+}
+
+async fn isolating_copy_pods(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    run: &RunId,
+) -> Result<String, ClusterError> {
+    let policies = list(cluster, &workload.namespace).await?;
+    let pod = labels::of_pods(cluster, workload, run).await?;
+    Ok(policies
+        .iter()
+        .filter(|policy| policy.pods.matches(&pod))
+        .map(|policy| &policy.meta.name)
+        .join(", "))
 }
 
 async fn list(

@@ -151,7 +151,10 @@ fn taints_without(node: &Stored<Node>, is_removed: impl Fn(&Taint) -> bool) -> V
 }
 
 /// Whether the node of a pod is not ready, or deleted. False if the user may not list nodes.
-pub(super) async fn is_down(cluster: &Cluster, node: Option<&str>) -> Result<bool, ClusterError> {
+pub(in crate::execute) async fn is_down(
+    cluster: &Cluster,
+    node: Option<&str>,
+) -> Result<bool, ClusterError> {
     let Some(node) = node else { return Ok(false) };
     match cluster.cluster_scoped::<Node>().list().await {
         Ok(all) => Ok(!all

@@ -13,8 +13,12 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::plan::WorkloadRef;
 
 /// The fields that every created pod needs to start like a member.
-pub(super) const COMMON_FIELDS: &[&str] =
-    &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
+pub(super) const COMMON_FIELDS: &[&str] = &[
+    "hostUsers",
+    "imagePullSecrets",
+    "priorityClassName",
+    "runtimeClassName",
+];
 
 /// The fields that the scheduler evaluates.
 pub(super) const SCHEDULING_FIELDS: &[&str] = &[
@@ -34,6 +38,7 @@ const SECURITY_FIELDS: &[&str] = &[
     "runAsGroup",
     "runAsNonRoot",
     "runAsUser",
+    "seLinuxChangePolicy",
     "supplementalGroups",
     "supplementalGroupsPolicy",
 ];
@@ -58,6 +63,14 @@ const CAPABILITIES: &[&str] = &[
 
 /// The CSI driver that provides secrets as files.
 const SECRETS_DRIVER: &str = "secrets-store.csi.k8s.io";
+
+/// The annotations that keep node autoscalers from evicting a created pod.
+pub(super) fn autoscaler_annotations() -> Value {
+    json!({
+        "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
+        "karpenter.sh/do-not-disrupt": "true",
+    })
+}
 
 /// Finds a container of a pod template.
 pub(super) fn container<'t>(template: &'t Value, name: &str) -> Result<&'t Value, String> {

@@ -376,7 +376,7 @@ impl Recreator<'_> {
         }
 
         let is_held = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
-        // With another revision the hold stays, and `rollout` ends it.
+        // With another revision the rollout hold stays, and `rollout` ends it.
         let stays_held = is_held && found.update_revision() != self.planned.revision.name;
         if is_held && !stays_held {
             patch["spec"]["updateStrategy"] = old["spec"]["updateStrategy"].clone();

@@ -106,15 +106,15 @@ pub(crate) async fn record_event(
         .await;
 }
 
-/// Reads the uid of a member's pod; `None` if it does not exist.
+/// Reads a member's pod; `None` if it does not exist.
 ///
 /// # Errors
 /// [`ClusterError::Conflict`] if a pod of this name belongs to no StatefulSet of the plan.
-pub(in crate::execute) async fn member_uid(
+pub(in crate::execute) async fn member_pod(
     cluster: &Cluster,
     plan: &Plan,
     name: &str,
-) -> Result<Option<String>, ClusterError> {
+) -> Result<Option<Stored<Pod>>, ClusterError> {
     let workload = &plan.workload;
     let Some(pod) = cluster
         .namespaced::<Pod>(&workload.namespace)
@@ -129,5 +129,5 @@ pub(in crate::execute) async fn member_uid(
             workload.name
         )));
     }
-    Ok(Some(pod.uid().to_owned()))
+    Ok(Some(pod))
 }

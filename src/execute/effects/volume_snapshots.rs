@@ -7,11 +7,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::StageProgress;
-use super::migrate::replacement_claim;
-use crate::cluster::{Cluster, ClusterError, Pvc};
-use crate::model::{HELPER_LABEL, Namespace};
+use super::labels::label_claim;
+use super::replacement::replacement_claim;
+use crate::cluster::{Cluster, ClusterError, Pvc, RequestMode};
+use crate::model::HELPER_LABEL;
 use crate::phrase::text;
-use crate::plan::{ObjectRef, RunId};
+use crate::plan::{ObjectRef, Plan, RunId, WorkloadRef};
 
 const GROUP: &str = "snapshot.storage.k8s.io";
 const API_VERSION: &str = "snapshot.storage.k8s.io/v1";
@@ -105,10 +106,11 @@ pub(crate) async fn classes(
 /// Creates the snapshots of a run that do not exist. Done when all are ready.
 pub(in crate::execute) async fn create(
     cluster: &Cluster,
-    namespace: &Namespace,
+    workload: &WorkloadRef,
     run: &RunId,
     claims: &[(ObjectRef, String)],
 ) -> Result<StageProgress, ClusterError> {
+    let namespace = &workload.namespace;
     let snapshots = cluster.namespaced::<VolumeSnapshot>(namespace);
     let existing = snapshots.list_labelled(HELPER_LABEL, &run.0).await?;
 
@@ -125,9 +127,9 @@ pub(in crate::execute) async fn create(
                 .namespaced(namespace)
                 .get_same(&claim.name, &claim.uid)
                 .await?;
-            &snapshots
-                .create(&manifest(&name, class, run, &claim))
-                .await?
+            let mut desired = manifest(&name, class, run, &claim);
+            label_claim(cluster, workload, &mut desired).await?;
+            &snapshots.create(&desired).await?
         };
 
         if snapshot.status.ready_to_use != Some(true) {
@@ -141,6 +143,22 @@ pub(in crate::execute) async fn create(
         }
     }
     Ok(progress)
+}
+
+/// Sends the snapshot of a PVC as a dry run.
+pub(in crate::execute) async fn dry_run(
+    cluster: &Cluster,
+    plan: &Plan,
+    claim: &Pvc,
+    class: &str,
+) -> Result<(), ClusterError> {
+    let name = format!("{}-{}", claim.name(), plan.id);
+    let mut desired = manifest(&name, class, &plan.id, claim);
+    label_claim(cluster, &plan.workload, &mut desired).await?;
+    let snapshots = cluster
+        .namespaced::<VolumeSnapshot>(&plan.workload.namespace)
+        .with_mode(RequestMode::DryRun);
+    snapshots.create(&desired).await.map(drop)
 }
 
 fn manifest(name: &str, class: &str, run: &RunId, claim: &Pvc) -> Value {

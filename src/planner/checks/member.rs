@@ -16,19 +16,15 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
     let node_or_any =
         |node: &Option<NodeName>| node.as_ref().map_or("a node", NodeName::as_str).to_owned();
     match is {
-        MemberIs::Evicted {
-            node,
-            stopped: true,
-        } => format!("{member} has stopped on {node}"),
-        MemberIs::Evicted {
-            node,
-            stopped: false,
-        } => format!("{member} is evicted from {node}"),
+        MemberIs::Held => format!("{member} is held"),
+        MemberIs::HeldDown => format!("{member} is held, and has stopped"),
+        MemberIs::Evicted { node } => format!("{member} is evicted from {node}"),
         MemberIs::NotScheduled { .. } => format!("no new pod of {member} is scheduled"),
         MemberIs::ScheduledOn { to, .. } => format!("{member} is scheduled on {}", node_or_any(to)),
         MemberIs::RunningOn { to, .. } => format!("{member} is ready on {}", node_or_any(to)),
         MemberIs::Fenced(_) => format!("{member} is fenced"),
         MemberIs::NotFailing => format!("{member} can start"),
+        MemberIs::InRange => format!("{member} is not scaled away"),
         MemberIs::Ready => format!("{member} is ready"),
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
@@ -42,13 +38,19 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
         ..RequiredReads::default()
     };
     match is {
-        MemberIs::NotScheduled { .. } | MemberIs::NotFailing | MemberIs::Ready => pods,
+        MemberIs::Held
+        | MemberIs::Evicted { .. }
+        | MemberIs::NotScheduled { .. }
+        | MemberIs::NotFailing
+        | MemberIs::Ready => pods,
+        MemberIs::Fenced(volumes) if volumes.is_empty() => pods,
         MemberIs::Fenced(_) => RequiredReads {
             claims: true,
             volumes: true,
             ..RequiredReads::default()
         },
-        MemberIs::Evicted { .. } => RequiredReads {
+        MemberIs::InRange => RequiredReads::default(),
+        MemberIs::HeldDown => RequiredReads {
             nodes: true,
             ..pods
         },
@@ -65,7 +67,10 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
 
 pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) -> Verdict {
     match is {
-        MemberIs::Evicted { node, stopped } => is_evicted(situation, member, node, *stopped),
+        MemberIs::Held | MemberIs::HeldDown => {
+            is_held(situation, member, *is == MemberIs::HeldDown)
+        }
+        MemberIs::Evicted { node } => is_evicted(situation, member, node),
         MemberIs::NotScheduled { terminating } => {
             is_not_scheduled(situation, member, terminating.as_ref())
         }
@@ -73,8 +78,13 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             is_scheduled_on(situation, member, to.as_ref(), claims)
         }
         MemberIs::RunningOn { to, claims } => runs_on(situation, member, to.as_ref(), claims),
+        MemberIs::Fenced(volumes) if volumes.is_empty() => is_pod_fenced(situation, member),
         MemberIs::Fenced(volumes) => is_fenced(situation, member, volumes),
-        MemberIs::NotFailing => match situation.pod(member).and_then(start_failure) {
+        MemberIs::NotFailing => match situation
+            .pod(member)
+            .filter(|pod| pod.meta.deleting.is_none())
+            .and_then(start_failure)
+        {
             Some(why) => Verdict::broken(format!("{member} cannot start: {why}")),
             None => Verdict::Holds,
         },
@@ -87,18 +97,23 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             Some(row) => is_ready(row),
             None => Verdict::broken(format!("{member} was removed by a scale-down")),
         },
+        MemberIs::InRange
+            if situation
+                .set_of(member.as_str())
+                .has_member(member.as_str()) =>
+        {
+            Verdict::Holds
+        }
+        MemberIs::InRange => Verdict::broken(format!(
+            "{member} was removed by a scale-down: scale up again, or abandon the run"
+        )),
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
 }
 
-fn is_evicted(
-    situation: &Situation<'_>,
-    name: &PodName,
-    node: &NodeName,
-    stopped: bool,
-) -> Verdict {
+fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName) -> Verdict {
     let on_node = situation
         .pod(name)
         .filter(|pod| pod.node.as_ref() == Some(node));
@@ -108,12 +123,40 @@ fn is_evicted(
             None => Verdict::broken(format!(
                 "{name} was scheduled on {node}: it may have written data there"
             )),
-            Some(_) if stopped => {
-                Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)))
-            }
+
             Some(_) => Verdict::Holds,
         },
     )
+}
+
+fn is_held(situation: &Situation<'_>, member: &PodName, must_have_stopped: bool) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let Some(pod) = situation.pod(member).filter(|pod| pod.is_held()) else {
+        return Verdict::broken(format!(
+            "pod/{member} is no longer held: another user has removed its finalizer"
+        ));
+    };
+    if must_have_stopped && !pod.is_held_down() {
+        return Verdict::not_yet(format!(
+            "pod/{member} {}",
+            deletion_progress(situation, pod)
+        ));
+    }
+    Verdict::Holds
+}
+
+fn is_pod_fenced(situation: &Situation<'_>, member: &PodName) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
+        return Verdict::unknown(gap.to_string());
+    }
+    if situation.pod(member).is_some_and(Pod::blocks_successor) {
+        return Verdict::Holds;
+    }
+    Verdict::broken(format!(
+        "pod/{member} is no longer fenced: it may start as a primary"
+    ))
 }
 
 fn is_fenced(situation: &Situation<'_>, member: &PodName, volumes: &[BoundVolume]) -> Verdict {
@@ -147,6 +190,14 @@ fn is_not_scheduled(
             .snapshot
             .found(Resource::Pods, situation.pod(member)),
         |pod| match &pod.node {
+            // The successor of a terminating pod may get a node before it is held.
+            Some(_) if !is_old_pod(pod) && pod.blocks_successor() && !pod.has_run() => {
+                if pod.is_held_down() {
+                    Verdict::Holds
+                } else {
+                    Verdict::not_yet(format!("pod/{member} is terminating"))
+                }
+            }
             Some(node) if !is_old_pod(pod) => Verdict::broken(format!(
                 "{member} was scheduled on {node}: it may have written data there"
             )),
@@ -269,7 +320,11 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     };
 
     // A member without a node runs no server, so findings about it do not concern `pod`.
-    let is_unscheduled = |name: &PodName| situation.pod(name).is_none_or(|pod| pod.node.is_none());
+    let is_unscheduled = |name: &PodName| {
+        situation
+            .pod(name)
+            .is_none_or(|pod| pod.node.is_none() || pod.is_held_down())
+    };
     let down = || {
         topology
             .members

@@ -2,9 +2,10 @@
 
 use super::judge_deleted;
 use super::member::is_ready;
-use crate::analyze::start_failure;
+use crate::analyze::{is_kubelet_silent, start_failure};
 use crate::model::{
-    HELPER_LABEL, Known, NodeName, Outcome, Phase, Pod, PodName, Resource, Snapshot, Verdict,
+    FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Known, NodeName, Outcome, Phase, Pod, PodName,
+    Resource, Snapshot, Verdict,
 };
 use crate::plan::{HelperIs, ObjectRef, Plan, PodIs, RequiredReads, RunId};
 use crate::planner::Situation;
@@ -12,6 +13,7 @@ use crate::planner::Situation;
 pub(super) fn describe(ObjectRef { name, .. }: &ObjectRef, is: &PodIs) -> String {
     match is {
         PodIs::Deleted | PodIs::Stopped => format!("pod/{name} is deleted"),
+        PodIs::Kept => format!("pod/{name} is not deleted"),
         PodIs::Terminating => format!("pod/{name} is terminating"),
         PodIs::NotReplaceable => format!("pod/{name} is deleted, or a new one would differ"),
         PodIs::Replaced => format!("a new pod of {name} is ready"),
@@ -42,7 +44,7 @@ pub(super) fn reads(is: &PodIs) -> RequiredReads {
         ..RequiredReads::default()
     };
     match is {
-        PodIs::Terminating => pods,
+        PodIs::Kept | PodIs::Terminating => pods,
         PodIs::Deleted | PodIs::Stopped => RequiredReads {
             nodes: true,
             ..pods
@@ -72,6 +74,7 @@ pub(super) fn judge(
 ) -> Verdict {
     match is {
         PodIs::Deleted | PodIs::Stopped => is_pod_deleted(situation, pod, *is == PodIs::Stopped),
+        PodIs::Kept => is_kept(situation, pod),
         PodIs::Terminating => is_terminating(situation, pod),
         PodIs::NotReplaceable => has_nothing_to_replace(situation, pod),
         PodIs::Replaced => is_replaced(situation, plan, pod),
@@ -107,16 +110,33 @@ pub(super) fn judge_helper(
 
 fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef, relies_on_node: bool) -> Verdict {
     judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
+        if pod.is_held_down() {
+            return Verdict::Holds;
+        }
         let mut nodes = situation
             .snapshot
             .nodes
             .iter()
             .filter(|node| Some(node.name()) == pod.node);
         if let Some(node) = nodes.find(|node| relies_on_node && !node.is_ready()) {
+            if pod.is_held() {
+                return Verdict::broken(format!(
+                    "node/{} is NotReady, and cannot confirm that {} has stopped; if that machine \
+                     is off, taint it as out-of-service, and `resume`",
+                    node.meta.name, pod_ref.name
+                ));
+            }
             let next = "run `undo`, then start the failover again";
             return Verdict::broken(format!(
                 "node/{} became NotReady after this failover was planned: {next}",
                 node.meta.name
+            ));
+        }
+        if relies_on_node && is_kubelet_silent(situation.snapshot, pod) {
+            return Verdict::broken(format!(
+                "the kubelet does not confirm that pod/{} has stopped: run `undo`, then start the \
+                 failover again",
+                pod_ref.name
             ));
         }
         Verdict::not_yet(format!(
@@ -148,7 +168,11 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
         String::new()
     };
 
-    match (pod.meta.finalizers.as_slice(), overdue) {
+    let mut finalizers = pod.meta.finalizers.clone();
+    if !pod.is_held_down() {
+        finalizers.retain(|name| name != HOLD_FINALIZER && name != FENCE_FINALIZER);
+    }
+    match (finalizers.as_slice(), overdue) {
         ([], true) => format!("is terminating{node} beyond its grace period{state}"),
         ([], false) => format!("is terminating{node}"),
         (finalizers, _) => format!(
@@ -177,6 +201,17 @@ fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
         )),
         Some(_) => Some(format!(
             "; {name} is NotReady, and only its kubelet can confirm that the pod has stopped"
+        )),
+    }
+}
+
+fn is_kept(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
+    match situation.snapshot.pod(&pod.uid) {
+        Known::Unknown(why) => Verdict::unknown(why),
+        Known::Value(Some(found)) if found.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(_) => Verdict::broken(format!(
+            "another user or controller has evicted or deleted pod/{}",
+            pod.name
         )),
     }
 }

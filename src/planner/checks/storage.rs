@@ -60,7 +60,6 @@ pub(super) fn describe_volume(ObjectRef { name, .. }: &ObjectRef, is: &VolumeIs)
         VolumeIs::Deleted => format!("pv/{name} is deleted"),
         VolumeIs::Kept => format!("pv/{name} still exists"),
         VolumeIs::Reachable => format!("a ready node can mount pv/{name}"),
-        VolumeIs::ReservedAgain => format!("pv/{name} is reserved for its PVC"),
     }
 }
 
@@ -77,8 +76,6 @@ pub(super) fn judge_volume(snapshot: &Snapshot, volume: &ObjectRef, is: &VolumeI
         VolumeIs::Deleted => is_volume_deleted(snapshot, volume),
         VolumeIs::Kept => is_volume_kept(snapshot, volume),
         VolumeIs::Reachable => is_volume_reachable(snapshot, volume),
-        VolumeIs::ReservedAgain if is_reserved_again(snapshot, volume) => Verdict::Holds,
-        VolumeIs::ReservedAgain => Verdict::not_yet(format!("pv/{} is released", volume.name)),
     }
 }
 
@@ -165,15 +162,4 @@ fn is_volume_reachable(snapshot: &Snapshot, volume: &ObjectRef) -> Verdict {
         "no node of pv/{} is known to be ready: the member could not start",
         volume.name
     ))
-}
-
-fn is_reserved_again(snapshot: &Snapshot, volume: &ObjectRef) -> bool {
-    let Known::Value(Some(found)) = snapshot.volume(&volume.uid) else {
-        return false;
-    };
-    found.phase != "Released"
-        || found
-            .claim
-            .as_ref()
-            .is_some_and(|claim| claim.uid.is_empty())
 }

@@ -1,19 +1,19 @@
 //! Reasons not to migrate a PVC and its PV.
 
-use super::{MemberVolume, MemberVolumes};
-use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Volume};
+use super::{Destination, MemberVolume, MemberVolumes};
+use crate::model::{
+    ClaimReference, Expansion, HELPER_LABEL, Node, Objection, RETAINED_LABEL, Rule, Volume,
+    copy_claim_name,
+};
 use crate::phrase::{list, text};
 use crate::planner::Situation;
-
-/// The finalizer that Kubernetes removes once no pod uses a PVC.
-/// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
-const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// Reasons not to migrate a PVC.
 pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
+    to: Destination<'_>,
 ) -> Vec<Objection> {
     let mut objections = match (volume.volume.is_fenced(), member.is_absent) {
         (true, true) if volume.claim.meta.deleting.is_some() => {
@@ -38,6 +38,9 @@ pub(super) fn objections(
     if volume.is_replaced {
         objections.extend(check_copyable(situation, volume));
         objections.extend(check_class(situation, member, volume));
+        if let Destination::Node(target) = to {
+            objections.extend(check_new_directory(situation, volume, target));
+        }
     } else if !member.stays {
         objections.extend(check_reattachable(volume));
     }
@@ -76,17 +79,18 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
                 && reference.namespace == claim.meta.namespace
                 && reference.uid.is_empty()
         };
-        other.meta.name != volume.volume.meta.name && other.claim.as_ref().is_some_and(is_for_claim)
+        other.meta.name != volume.volume.meta.name
+            && other.keeper.is_none()
+            && other.claim.as_ref().is_some_and(is_for_claim)
     };
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
         let reason = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
         let objection = Rule::Volume
             .permanent(reason)
             .requirement("the new PVC could bind to this PV, whose data is out of date");
-        objections.push(
-            objection
-                .fix("if it belongs to an abandoned migration, `status` shows how to release it"),
-        );
+        objections.push(objection.fix(
+            "if it belongs to an abandoned migration, `status` shows how to end that reservation",
+        ));
     }
 
     if claim.volume_mode == "Block" {
@@ -115,19 +119,6 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     }) {
         objections
             .push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));
-    }
-
-    let finalizers: Vec<&String> = claim
-        .meta
-        .finalizers
-        .iter()
-        .filter(|finalizer| *finalizer != PVC_PROTECTION)
-        .collect();
-    if !finalizers.is_empty() {
-        objections.push(Rule::Finalizer.permanent(format!(
-            "pvc/{name} has the finalizer {}",
-            list(&finalizers)
-        )));
     }
 
     let template = situation
@@ -170,7 +161,7 @@ fn check_class(
             objection.fix(format!("the classes are {}", list(&names)))
         });
     };
-    if class.waits_for_consumer || member.needs_gate() {
+    if class.waits_for_consumer || member.is_unpinned() {
         return None;
     }
 
@@ -180,6 +171,41 @@ fn check_class(
     );
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
     Some(Rule::Class.permanent(reason).requirement(rule))
+}
+
+/// Refuses if the temporary PVC would get the directory that an earlier one of its name has got.
+fn check_new_directory(
+    situation: &Situation<'_>,
+    volume: &MemberVolume<'_>,
+    target: &Node,
+) -> Option<Objection> {
+    let name = &volume.claim.meta.name;
+    let temporary = copy_claim_name(name);
+    let is_in_the_way = |other: &&Volume| {
+        let Some(claim) = &other.claim else {
+            return false;
+        };
+        // The checks are repeated when the run has its new volume already.
+        let is_of_this_run =
+            claim.name.0 == temporary && !other.meta.labels.contains_key(RETAINED_LABEL);
+        claim.namespace == *situation.namespace()
+            && !is_of_this_run
+            && Some(&other.class) == volume.class.as_ref()
+            && other.is_accessible_from(target)
+            && other.is_named_after(&temporary)
+    };
+    let other = situation.snapshot.volumes.iter().find(is_in_the_way)?;
+
+    let reason = format!(
+        "the new volume of pvc/{name} would get the directory of pv/{}, {}",
+        other.meta.name, other.location
+    );
+    let rule = if other.node_terms.is_empty() {
+        "while that PV exists, the new volume needs another StorageClass"
+    } else {
+        "while that PV exists, the new volume needs another node or StorageClass"
+    };
+    Some(Rule::SharedLocation.permanent(reason).requirement(rule))
 }
 
 /// Reasons not to reattach a volume.
@@ -197,6 +223,7 @@ fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
     )
 }
 
+/// A pod that has ended still names its PVCs, but no longer mounts them.
 fn check_not_shared(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -206,6 +233,7 @@ fn check_not_shared(
     let others = situation.snapshot.pods.iter().filter(|pod| {
         pod.meta.namespace == volume.claim.meta.namespace
             && pod.meta.uid != member.pod.uid
+            && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
             && !pod.meta.labels.contains_key(HELPER_LABEL)
             && pod.claims.iter().any(|(_, claim)| claim.0 == *name)
     });

@@ -1,21 +1,21 @@
 //! The cleanup after migrations and rebuilds: old volumes are deleted with their data, and the
-//! out-of-service taint is removed.
+//! out-of-service taint is removed. Members that abandoned runs have left held are released.
 
 use itertools::Itertools;
 use jiff::Timestamp;
 
 use crate::analyze::facts::PodState;
 use crate::model::{
-    Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, PodName,
-    RETAINED_LABEL, Resource, RetainedData, Rule, Volume, parse_ordinal,
+    Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, Pod, PodName,
+    RETAINED_LABEL, Resource, RetainedData, Rule, Volume,
 };
 use crate::phrase::{Text, bytes, count, duration, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan,
-    RunId, Step, Timeout, Undo, VolumeIs, When,
+    RolesHave, RunId, Step, Timeout, Undo, VolumeIs, When,
 };
 use crate::planner::checks::has_rejoined;
-use crate::planner::{Refusal, Situation};
+use crate::planner::{Refusal, Situation, access, hold};
 
 /// Timeout for a provisioner to delete a volume.
 const DELETE_VOLUME_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -37,6 +37,8 @@ pub struct Cleanup {
     /// Whether nobody reads the list of volumes (`--yes`). Deleting a volume that may have the only
     /// copy of some data then needs an override.
     pub is_unattended: bool,
+    /// The members that an abandoned run may have stopped as a primary, according to the journals.
+    pub stopped_primaries: Vec<PodName>,
 }
 
 /// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service
@@ -44,9 +46,10 @@ pub struct Cleanup {
 pub fn members_with_leftovers(situation: &Situation<'_>, request: &Cleanup) -> Vec<PodName> {
     let set = situation.workload;
     let snapshot = situation.snapshot;
-    let of_claims = snapshot.volumes.iter().filter_map(|volume| {
-        parse_ordinal(volume.claim.as_ref()?.name.as_str().rsplit_once('-')?.1)
-    });
+    let of_claims = snapshot
+        .volumes
+        .iter()
+        .filter_map(|volume| set.ordinal_of_claim(volume.claim.as_ref()?.name.as_str()));
     let of_nodes = snapshot
         .nodes
         .iter()
@@ -76,12 +79,21 @@ pub fn cleanup(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
+    // A held member comes first, and alone: no volume is deleted while its member is down.
+    let held = held_members(situation, request);
+    if !held.is_empty() {
+        return release(
+            situation,
+            request,
+            &held,
+            situation.plan(id, now, Goal::Cleanup, Vec::new()),
+        );
+    }
+
     let gaps = [Resource::Volumes, Resource::Nodes]
         .into_iter()
         .filter_map(|kind| situation.snapshot.gap(kind));
-    let mut objections: Vec<Objection> = gaps
-        .map(|gap| Rule::NotRead.unknown(gap.to_string()))
-        .collect();
+    let mut objections: Vec<Objection> = gaps.map(access::not_read).collect();
     let mut steps = Vec::new();
     let mut notes = Vec::new();
     let mut contents = Vec::new();
@@ -143,27 +155,101 @@ pub fn cleanup(
     .with_phases([Phase::of(steps)]))
 }
 
+/// The pods that abandoned runs have left held.
+fn held_members<'a>(situation: &Situation<'a>, request: &Cleanup) -> Vec<&'a Pod> {
+    let mut pods = situation.snapshot.pods_of(&[situation.workload]);
+    pods.retain(|pod| pod.is_held() && !pod.is_fenced());
+    pods.retain(|pod| {
+        request
+            .member
+            .as_ref()
+            .is_none_or(|only| *only == pod.name())
+    });
+    pods
+}
+
+/// Plans the end of these holds, unless a member would start as a second primary.
+fn release(
+    situation: &Situation<'_>,
+    request: &Cleanup,
+    held: &[&Pod],
+    mut plan: Plan,
+) -> Result<Plan, Refusal> {
+    let mut steps = Vec::new();
+    let mut objections = Vec::new();
+    let mut starts_primary = false;
+    let position = |pod: &&&Pod| {
+        request
+            .stopped_primaries
+            .iter()
+            .position(|member| *member == pod.name())
+    };
+    for pod in held.iter().sorted_by_key(position) {
+        let member = pod.name();
+        let mut step = hold::release(&member);
+        let may_be_primary = pod.blocks_successor()
+            && !situation.topology.has_failover_manager()
+            && request.stopped_primaries.contains(&member)
+            && !situation.is_fenced(&member);
+        // The primary of an exchange comes before its candidate.
+        if may_be_primary && starts_primary {
+            plan.notes.push(text!(
+                "{member} stays held: its data may have been promoted, so it needs a `rebuild`"
+            ));
+            continue;
+        }
+        if may_be_primary {
+            starts_primary = true;
+            step.requires
+                .push(Check::Roles(RolesHave::NoSuccessorOf(member.clone())));
+            if let Some(other) = situation
+                .topology
+                .primaries()
+                .find(|other| other.pod != member)
+            {
+                let rebuild = kubectl(
+                    "stateful rebuild {} -n {}",
+                    &[&member, situation.namespace()],
+                );
+                let reason = format!(
+                    "{} is the primary, and {member} may start as a second one",
+                    other.pod
+                );
+                objections.push(
+                    Rule::Fence
+                        .permanent(reason)
+                        .fix(text!("keep its volume, and give it a new one: {}", rebuild)),
+                );
+            }
+        }
+        steps.push(step);
+    }
+    if !objections.is_empty() {
+        return Err(Refusal {
+            operation: format!("{}, cleanup", situation.display()),
+            objections,
+        });
+    }
+    Ok(plan.with_phases([Phase::of(steps)]))
+}
+
 /// The old volumes of a member. A volume is left out if an earlier cleanup has passed it to its
 /// provisioner, which deletes it once it is detached.
 fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volume> {
     let mut volumes = situation.retained_volumes(member);
+    let own_claims = situation.snapshot.own_claims(situation.workload, member);
     // A fenced volume whose PVC was deleted.
     let is_orphaned = |volume: &&Volume| {
-        let is_own =
-            |claim: &ClaimReference| {
-                claim.namespace == *situation.namespace()
-                    && situation.workload.claim_templates.iter().any(|template| {
-                        claim.name.as_str() == format!("{}-{member}", template.name)
-                    })
-            };
+        let is_own = |claim: &ClaimReference| {
+            claim.namespace == *situation.namespace()
+                && own_claims.iter().any(|(_, name)| claim.name.0 == *name)
+        };
         volume.is_fenced()
             && !volume.meta.labels.contains_key(RETAINED_LABEL)
             && volume.claim.as_ref().is_some_and(is_own)
-            && !situation
-                .snapshot
-                .claims
-                .iter()
-                .any(|claim| claim.volume == Some(volume.name()))
+            && !situation.snapshot.claims.iter().any(|claim| {
+                claim.volume == Some(volume.name()) && Some(claim.name()) != volume.keeper
+            })
     };
     volumes.extend(situation.snapshot.volumes.iter().filter(is_orphaned));
     volumes.retain(|volume| {
@@ -230,7 +316,7 @@ fn check_member(
 
 fn check_unused(volume: &Volume) -> Option<Objection> {
     let reason = format!("pv/{} is {}", volume.meta.name, volume.phase);
-    if volume.phase == "Released" {
+    if volume.is_unused() {
         return None;
     }
     Some(
@@ -289,7 +375,7 @@ fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -
         .pinned_node(volume)
         .map(|node| format!(" on {node}"))
         .unwrap_or_default();
-    let age = match volume.phase_since {
+    let age = match situation.unused_since(volume) {
         Some(since) => {
             let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
             format!("it has been unused for {}", duration(seconds))

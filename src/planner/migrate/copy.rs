@@ -15,6 +15,7 @@ use crate::plan::{
     Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
+use crate::planner::hold;
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -140,9 +141,10 @@ pub(super) fn build_relocation(
         bytes_per_second: request.copy.bytes_per_second,
         verify_all: request.copy.verify_all,
         empty,
-        gated: member.needs_gate(),
+        is_unpinned: member.is_unpinned(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
         was_fenced: situation.is_fenced(&member.row.pod),
+        is_absent: member.is_absent,
         sources,
     }
 }
@@ -204,10 +206,7 @@ fn phases(
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
-    live.extend(block_node_steps(
-        relocation,
-        maintenance.rejoined_when.clone(),
-    ));
+    live.extend(hold_steps(relocation, maintenance.rejoined_when.clone()));
 
     let undo_note =
         "the StatefulSet recreates the pod on the old volume once the node is schedulable";
@@ -226,19 +225,21 @@ fn phases(
     };
     guard_sources(&mut eviction.undo, relocation);
 
-    let has_stopped = Check::Member(
-        pod.clone(),
-        MemberIs::Evicted {
-            node: member.node.name(),
-            stopped: true,
-        },
+    let is_down = vec![
+        Check::Member(pod.clone(), MemberIs::HeldDown),
+        replicas.clone(),
+    ];
+    let finish = step(Stage::Finish, undone_by_discard, limit);
+    let reserve = stage_step(
+        Stage::Reserve,
+        relocation,
+        undo_by(Stage::Unreserve, relocation),
+        limit,
     );
-    let is_down = Check::Member(pod.clone(), MemberIs::NotScheduled { terminating: None });
-    let final_pass =
-        [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)].map(|(stage, check)| Step {
-            requires: vec![check, replicas.clone()],
-            ..step(stage, undone_by_discard, limit)
-        });
+    let final_pass = [finish, reserve].map(|step| Step {
+        requires: is_down.clone(),
+        ..step
+    });
 
     // The swap checks the pod itself, between its requests. It may be the only way to get the
     // member running again, so it requires only that the member's ordinal is still in range.
@@ -259,11 +260,6 @@ fn phases(
         finish
     ));
 
-    let unblock = step(
-        Stage::UnblockNode,
-        "the taint is temporary",
-        API_STAGE_TIMEOUT,
-    );
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
     let after = maintenance.into_steps_after(&mut wait_ready);
     vec![
@@ -273,7 +269,7 @@ fn phases(
         swap,
         Phase {
             outage: Some(Outage::Down),
-            ..Phase::of([unblock, wait_ready])
+            ..Phase::of([wait_ready])
         },
         Phase::of(after.into_iter().chain([step(
             Stage::Finalize,
@@ -295,22 +291,11 @@ pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
     }
 }
 
-/// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
-pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> Vec<Step> {
+/// Keeps the member from starting again on its old volumes. The undo waits for `rejoined_when`.
+pub(super) fn hold_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> Vec<Step> {
     if relocation.is_in_place() {
-        let unblock = Undo::by(
-            relocate(Stage::UnblockNode, relocation),
-            AppliedWhen::Idempotent,
-            rejoined_when,
-        );
-        return vec![stage_step(
-            Stage::BlockNode,
-            relocation,
-            unblock,
-            START_TIMEOUT,
-        )];
+        return vec![hold::hold(&relocation.member, rejoined_when)];
     }
-
     let allow_return = Undo::by(
         relocate(Stage::AllowReturn, relocation),
         AppliedWhen::Idempotent,
@@ -318,12 +303,7 @@ pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check
     );
     vec![
         stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
-        stage_step(
-            Stage::BlockNode,
-            relocation,
-            undo_by(Stage::UnblockNode, relocation),
-            PREPARE_TIMEOUT,
-        ),
+        hold::hold(&relocation.member, Vec::new()),
     ]
 }
 
@@ -455,7 +435,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
 
 fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Text> {
     let source = &relocation.source.node.name;
-    let place = if relocation.gated {
+    let place = if relocation.is_unpinned {
         String::new()
     } else {
         format!(" on {source}")

@@ -24,6 +24,7 @@ pub(super) use fit::scheduling_conflicts;
 use jiff::Timestamp;
 
 use super::objections::node_off_unconfirmed;
+use super::promote::pod_fence;
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
@@ -139,7 +140,7 @@ pub fn migrate(
         notes,
         confirmations,
         max_downtime,
-        phases,
+        mut phases,
     } = match to {
         Destination::Node(target) if is_rebuild => {
             let may_change_role = accepted
@@ -162,6 +163,13 @@ pub fn migrate(
                     its volumes";
         let unconfirmed = node_off_unconfirmed(&off.word, pod_name.as_str(), rule);
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
+    }
+
+    if is_rebuild && situation.is_kept_down_by_pod(pod_name) {
+        phases.insert(
+            0,
+            Phase::of(pod_fence::move_to_volumes(situation, pod_name)),
+        );
     }
 
     let goal = Goal::Migrate {
@@ -340,7 +348,6 @@ fn evict(
             member.row.pod.clone(),
             MemberIs::Evicted {
                 node: member.node.name(),
-                stopped: false,
             },
         )),
         // The next step waits for the deletion, with a timeout of its own.

@@ -1,8 +1,8 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
-use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
+use super::{Destination, MemberVolumes, claims, fit, rebuild, target, unreachable};
 use crate::analyze::facts::PodState;
-use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, PodName, Rule};
+use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, Pod, PodName, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
@@ -71,7 +71,7 @@ pub(super) fn objections(
         member
             .volumes
             .iter()
-            .flat_map(|volume| claims::objections(situation, member, volume)),
+            .flat_map(|volume| claims::objections(situation, member, volume, to)),
     );
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
@@ -119,15 +119,12 @@ pub(in crate::planner) fn recheck(
     if let Some((_, relocation)) = plan.stage(Stage::Swap) {
         member.apply(relocation);
     }
-    if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
-        let reason = format!(
-            "another user has removed the taint from node/{}",
-            member.node.meta.name
-        );
+    if plan.stage(Stage::Swap).is_some() && !situation.pod(pod_name).is_some_and(Pod::is_held) {
+        let reason = format!("another user has removed the finalizer from pod/{pod_name}");
         return vec![
             Rule::Changed
                 .permanent(reason)
-                .requirement("the member must not start there again"),
+                .requirement("the member must not start on its old volumes again"),
         ];
     }
 
@@ -179,8 +176,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     )
 }
 
-/// The cordon must keep the pod off its old node: during a copy until the PVCs have their new
-/// volumes, otherwise permanently.
+/// Only the cordon keeps a member that takes all its volumes along off its old node.
 fn check_tolerations(
     situation: &Situation<'_>,
     to: Destination<'_>,
@@ -192,22 +188,14 @@ fn check_tolerations(
         return None;
     }
 
-    let (tolerates, reason, rule) = match to {
-        Destination::Node(_) => (
-            scheduling.tolerates_everything(),
-            "the pods tolerate all taints",
-            "taints must keep the member off its node while the last changes are copied",
-        ),
-        Destination::SchedulerChoice(_) => (
-            scheduling.tolerates_cordon(),
-            "the pods tolerate the taint of a cordoned node",
-            "the cordon must keep the member off its old node",
-        ),
-    };
-    if !tolerates {
+    if matches!(to, Destination::Node(_)) || !scheduling.tolerates_cordon() {
         return None;
     }
-    Some(Rule::Fence.permanent(reason).requirement(rule))
+    Some(
+        Rule::Fence
+            .permanent("the pods tolerate the taint of a cordoned node")
+            .requirement("the cordon must keep the member off its old node"),
+    )
 }
 
 fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {

@@ -2,7 +2,7 @@
 //! resyncs from the other members.
 
 use super::copy::{
-    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, guard_sources,
+    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, build_relocation, guard_sources, hold_steps,
     neighbour_notes, relocate, stage_step, undo_by,
 };
 use super::{
@@ -208,7 +208,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
         .is_some_and(|member| member.receiving == Some(Known::Value(true)));
     let is_older = |own: &&MemberVolume<'_>| {
         let mut sources = source_claims(situation, name);
-        let fenced_at = match own.volume.phase_since {
+        let fenced_at = match situation.unused_since(own.volume) {
             Some(since) if own.volume.is_fenced() => since,
             Some(_) | None => return !is_replicating && own.claim.predates(sources),
         };
@@ -283,7 +283,7 @@ pub(super) fn plan_rebuild(
     // A rejoin that has failed leaves its helper pod.
     let mut prepare = Vec::new();
     if relocation.was_fenced {
-        prepare.push(helper::delete_step(pod, &situation.bound_volumes(pod)));
+        prepare.push(helper::delete_step(pod));
     }
 
     prepare.extend([
@@ -324,17 +324,7 @@ pub(super) fn plan_rebuild(
         )
     };
 
-    let mut resync = Vec::new();
-    if !member.is_absent {
-        resync.push(stage_step(
-            Stage::UnblockNode,
-            relocation,
-            no_undo("the taint is temporary"),
-            API_STAGE_TIMEOUT,
-        ));
-    }
-
-    resync.extend(resync_steps(relocation, &fill));
+    let resync = resync_steps(relocation, &fill);
 
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     let until_swapped = std::iter::once(Phase::of(prepare))
@@ -391,7 +381,7 @@ fn replace_running(
         ready.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
     }
 
-    let block = Phase::of(block_node_steps(relocation, ready));
+    let hold = Phase::of(hold_steps(relocation, ready));
 
     let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
     let evict = evict(
@@ -404,25 +394,24 @@ fn replace_running(
     let mut eviction = eviction_phase(situation, member, evict);
     guard_sources(&mut eviction.undo, relocation);
 
-    // The eviction stops the current pod, which may be newer than the plan.
-    let reserve = reserve_step(
-        situation,
-        relocation,
-        MemberIs::Evicted {
-            node: member.node.name(),
-            stopped: true,
-        },
-    );
+    let reserve = reserve_step(situation, relocation, MemberIs::HeldDown);
 
     let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
-    swap.ensures.push(runs_on_new_volumes(relocation));
+    swap.timeout = super::START_TIMEOUT;
+
+    // A step of its own, so that the pause ends with the swap: readiness may need the resync.
+    let wait = Effect::Wait {
+        description: format!("wait for {pod} to be ready"),
+    };
+    let mut start = Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT);
+    start.ensures.push(runs_on_new_volumes(relocation));
     if fill.after.is_empty() {
-        swap.ensures.extend(fill.resynced_when.clone());
+        start.ensures.extend(fill.resynced_when.clone());
     }
 
     let mut swap = Phase {
         outage: Some(Outage::Down),
-        ..Phase::of([swap])
+        ..Phase::of([swap, start])
     };
     let old_volumes = relocation
         .claims
@@ -436,7 +425,7 @@ fn replace_running(
         );
         swap.undo.risks.push((Rule::OldRole, why));
     }
-    vec![block, eviction, downtime_phase([reserve]), swap]
+    vec![hold, eviction, downtime_phase([reserve]), swap]
 }
 
 /// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
@@ -445,7 +434,8 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
     let pod = &relocation.member;
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
-    if !relocation.was_fenced {
+
+    if !relocation.was_fenced && !situation.is_kept_down_by_pod(pod) {
         stop.push(fence::set_fence(pod, &volumes, true));
     }
     if let Some(found) = situation.pod(pod)
@@ -585,7 +575,7 @@ fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool)
 
 /// Reserves the target node for the member, once it has `stopped`.
 fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: MemberIs) -> Step {
-    let undo = no_undo("the undo of an earlier step deletes the new volumes");
+    let undo = undo_by(Stage::Unreserve, relocation);
     let timeout = situation.pod_stop_seconds();
     let requires = vec![
         Check::Member(relocation.member.clone(), stopped),
@@ -599,8 +589,13 @@ fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: Mem
 
 /// Binds the PVCs to the new volumes.
 fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> Step {
-    let kept = relocation
-        .claims
+    // Only a member that was running can return to its old volumes.
+    let returnable = if relocation.is_absent {
+        &[]
+    } else {
+        relocation.claims.as_slice()
+    };
+    let kept = returnable
         .iter()
         .map(|relocated| Check::Volume(relocated.volume.clone(), VolumeIs::Kept));
     let others = [
@@ -644,7 +639,7 @@ fn notes(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"
         ));
         notes
-            .push("the taints only keep new pods off a node; running pods are not affected".into());
+            .push("the taint only keeps new pods off a node; running pods are not affected".into());
         notes.extend(
             stays_cordoned_note(member)
                 .into_iter()

@@ -4,7 +4,8 @@ use crate::model::{
     Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Verdict, Volume,
 };
 use crate::plan::{
-    JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage, VolumeChoice,
+    Effect, JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage,
+    VolumeChoice,
 };
 
 /// The volumes on which a migrated member may have its newest data.
@@ -56,15 +57,14 @@ impl<'a> Objects<'a> {
             .find(|pod| pod.meta.namespace == *namespace && pod.name() == self.relocation.member)
     }
 
-    /// Whether the pod from before the swap is still pending, so that it has not used a volume from
-    /// the template either.
-    fn is_behind_gate(&self) -> bool {
-        let pending = self
-            .pod()
-            .filter(|pod| self.relocation.gated && pod.node.is_none());
-        pending.is_some_and(|pod| {
-            self.swapped_volumes()
-                .any(|new| new.meta.labels[SWAPPED_LABEL] == pod.meta.uid.0)
+    /// Whether the pod from before the swap is still held, so that the member has not used a volume
+    /// from the template either.
+    fn is_still_held(&self) -> bool {
+        self.pod().is_some_and(|pod| {
+            pod.is_held_down()
+                && self
+                    .swapped_volumes()
+                    .any(|new| new.meta.labels[SWAPPED_LABEL] == pod.meta.uid.0)
         })
     }
 
@@ -89,15 +89,16 @@ impl<'a> Objects<'a> {
             if volume.as_str() == relocated.volume.name {
                 has_old_volume = true;
             } else if self.swapped_volumes().all(|new| new.name() != *volume)
-                && !self.is_behind_gate()
+                && !self.is_still_held()
             {
                 return NewestData::Replaced(claim);
             }
         }
 
         let target = self.relocation.required_node();
-        let is_off_target =
-            |pod: &&Pod| pod.node.is_none() || (target.is_some() && pod.node != target);
+        let is_off_target = |pod: &&Pod| {
+            pod.node.is_none() || pod.is_held_down() || (target.is_some() && pod.node != target)
+        };
         let waiting_pod = self
             .pod()
             .filter(is_off_target)
@@ -106,7 +107,8 @@ impl<'a> Objects<'a> {
             volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod
         };
 
-        // With one volume on each node, or behind the gate, no pod can be scheduled.
+        // All old volumes are taken away before the first PVC is replaced, so no pod has started
+        // with some of each.
         if has_old_volume || self.swapped_volumes().all(is_unused) {
             NewestData::Old
         } else {
@@ -215,20 +217,9 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
     })
 }
 
-/// Whether a node has the taint of a migration.
-pub(super) fn has_taint(node: &Node, plan: &Plan) -> bool {
-    node.taints
-        .iter()
-        .any(|taint| taint.key == plan.id.relocation_taint())
-}
-
 /// Whether nothing is known to prevent the rest of a copy.
 fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
     let relocation = objects.relocation;
-    let was_evicted = run.has_started_downtime();
-    let is_running = objects
-        .pod()
-        .is_some_and(|pod| pod.node.is_some() && pod.meta.deleting.is_none());
     let has_claims = relocation.claims.iter().all(|relocated| {
         objects.claim(relocated).is_some_and(|claim| {
             claim.meta.uid == relocated.claim.uid && claim.meta.deleting.is_none()
@@ -241,13 +232,13 @@ fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
     let is_target_usable = objects
         .ready_node(&relocation.target.node)
         .is_some_and(|node| !node.unschedulable);
-    let is_blocked = run
+    let hold_step = run
         .plan
-        .stage(Stage::BlockNode)
-        .is_some_and(|(step, _)| run.progress(step) == Progress::Done);
-    let is_source_usable = objects
-        .ready_node(&relocation.source.node)
-        .is_some_and(|node| !is_blocked || !is_running || has_taint(node, &run.plan));
-    let can_copy = has_claims && is_source_usable && !(was_evicted && is_running);
+        .steps()
+        .position(|step| matches!(step.effect, Effect::Hold { .. }));
+    let was_held = hold_step.is_some_and(|step| run.progress(step) == Progress::Done);
+    let has_lost_hold = was_held && !objects.pod().is_some_and(Pod::is_held);
+    let can_copy =
+        has_claims && objects.ready_node(&relocation.source.node).is_some() && !has_lost_hold;
     !has_failed && is_target_usable && (is_swapped || can_copy)
 }

@@ -6,7 +6,8 @@ use crate::model::{
     Attachment, Claim, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid, Volume,
 };
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
-use crate::planner::Situation;
+use crate::planner::promote::fence::check_volume_exists;
+use crate::planner::{Situation, access};
 
 /// The resources that every migration must be able to read.
 const REQUIRED_RESOURCES: [Resource; 5] = [
@@ -53,9 +54,17 @@ impl<'a> MemberVolumes<'a> {
         name: &PodName,
         request: &Migrate,
     ) -> Result<Self, Objection> {
+        // Without the Nodes, the member would seem to have lost its own, and to fit on no other.
+        require_resources(situation.snapshot, &REQUIRED_RESOURCES)?;
+        if let Some(objection) = check_volume_exists(situation, name) {
+            return Err(objection);
+        }
+
         let is_lost = |node| !situation.node(node).is_some_and(Node::is_ready);
         let is_absent = request.strategy == Strategy::Rebuild
-            && (situation.is_fenced(name) || situation.node_of(name).is_some_and(is_lost));
+            && (situation.is_fenced(name)
+                || situation.is_kept_down_by_pod(name)
+                || situation.node_of(name).is_some_and(is_lost));
         let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
         let adjusted = |mut member: Self| {
             let node = member.node;
@@ -126,8 +135,8 @@ impl<'a> MemberVolumes<'a> {
         }
     }
 
-    /// See [`Relocation::gated`].
-    pub(super) fn needs_gate(&self) -> bool {
+    /// See [`Relocation::is_unpinned`].
+    pub(super) fn is_unpinned(&self) -> bool {
         self.stays
             || self
                 .copied()
@@ -184,7 +193,7 @@ impl<'a> MemberVolumes<'a> {
 
         let set = situation.workload;
         let mut volumes = Vec::new();
-        for (template, name) in set.claims_of(member) {
+        for (template, name) in snapshot.own_claims(set, member) {
             let bound = snapshot
                 .claims
                 .iter()
@@ -296,7 +305,7 @@ impl<'a> MemberVolumes<'a> {
 fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
     for resource in needed {
         if let Some(gap) = snapshot.gap(*resource) {
-            return Err(Rule::NotRead.unknown(gap.to_string()));
+            return Err(access::not_read(gap));
         }
     }
     Ok(())

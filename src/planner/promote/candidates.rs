@@ -48,7 +48,7 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
 fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {
     let method = match Method::for_candidate(situation, to, request) {
         Ok(method) => method,
-        Err(objection) => return vec![objection],
+        Err(objections) => return objections,
     };
     // The candidate may belong to another shard than the expected primary.
     if let Some(objection) = checks::check_expected(situation, method.old_primary(), request) {

@@ -4,7 +4,7 @@ use super::{Promote, candidates, exchange, failed_primary, role_reset};
 use crate::analyze::facts::Rollout;
 use crate::model::{Known, Objection, PodName, Resource, Role, Rule};
 use crate::phrase::{Text, kubectl, list, text};
-use crate::planner::Situation;
+use crate::planner::{Situation, access};
 
 /// The checks that do not depend on roles.
 pub(super) fn check_statefulsets(situation: &Situation<'_>) -> Vec<Objection> {
@@ -21,7 +21,9 @@ pub(super) fn check_statefulsets(situation: &Situation<'_>) -> Vec<Objection> {
     found.extend(check_owner(situation));
 
     // A rollout cannot finish while a member is fenced, or its node is down.
-    let is_down = |name| situation.node(name).is_some_and(|node| !node.is_ready());
+    let is_down = |name| {
+        situation.is_silent(name) || situation.node(name).is_some_and(|node| !node.is_ready())
+    };
     let cannot_start =
         |pod| situation.is_fenced(pod) || situation.node_of(pod).is_some_and(is_down);
     if !situation
@@ -94,6 +96,10 @@ pub(super) fn check_roles(situation: &Situation<'_>, request: &Promote) -> Vec<O
     };
     let from = match old_primary {
         Ok(from) => from,
+        // The failed primary was found. For its unknown role, `status` would suggest this command.
+        Err(objection) if matches!(objection.rule, Rule::Fence | Rule::NotRead) => {
+            return vec![objection];
+        }
         Err(objection) => return [vec![objection], check_roles_known(situation, &[])].concat(),
     };
 
@@ -106,6 +112,28 @@ pub(super) fn check_roles(situation: &Situation<'_>, request: &Promote) -> Vec<O
         found.extend(check_roles_known(situation, &[]));
     }
     found
+}
+
+/// Why this user could not fail over, if the database that works now needed that.
+pub fn check_failover_permitted(situation: &Situation<'_>) -> Option<Objection> {
+    let objection = access::check_rebinding(situation)?;
+    if situation.is_alone() {
+        return None;
+    }
+    if situation.recovery().is_some() {
+        return Some(objection.requirement(
+            "the members elect a leader themselves, but the recovery of a lost majority rebinds \
+             their volumes",
+        ));
+    }
+
+    let primary = single_primary(situation).ok()?;
+    let candidate = candidates::followers(situation).into_iter().next()?;
+    let request = Promote {
+        may_exchange: true,
+        ..Promote::default()
+    };
+    exchange::volumes_if_needed(situation, &primary, &candidate.pod, &request).err()
 }
 
 fn check_roles_of_shards(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {

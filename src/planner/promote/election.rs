@@ -81,7 +81,7 @@ impl Election {
         // a backend that it considers up has no address.
         pause.steps.push(fence::set_fence(
             from,
-            &situation.bound_volumes(from),
+            &fence::volumes_to_fence(situation, from),
             false,
         ));
         pause.steps.extend(details.await_writes.clone());

@@ -4,18 +4,21 @@
 //! This method is chosen wherever a role or a route could not follow another member. No template
 //! and no Service changes, so no later `helm upgrade` or `kubectl apply` can revert it.
 
+use std::slice;
+
 use super::clients::{ClientRouting, check_route, pod_or_template};
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::volumes::VolumeExchange;
 use super::{Planning, Promote, election, fence, role_reset};
 use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
-use crate::model::{Objection, PodManagement, PodName, Rule};
+use crate::model::{Objection, PodName, Rule, UpdateStrategy};
 use crate::phrase::text;
 use crate::plan::{
-    Check, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo, SetHas, UndoRules,
+    Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo, SetHas, Step,
+    Undo, UndoRules, VolumeIs, When,
 };
-use crate::planner::{Situation, pooler};
+use crate::planner::{Situation, hold, pooler};
 
 /// See [`Method::Exchange`](super::Method::Exchange).
 pub struct Exchange<'a> {
@@ -43,6 +46,25 @@ impl<'a> Exchange<'a> {
         }
     }
 
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let mut found = self.parts.objections_to_switchover(situation);
+        found.extend(self.volumes.objections(situation, request));
+        found.extend(check_next_revision(situation, &self.parts.from));
+        if let Some(primary) = situation.row_of(&self.parts.from) {
+            let objections = primary.objections.iter();
+            found.extend(
+                objections
+                    .filter(|objection| objection.rule == Rule::LowerOrdinals)
+                    .cloned(),
+            );
+        }
+        found
+    }
+
     pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
         let situation = planning.situation;
         let Self {
@@ -66,6 +88,7 @@ impl<'a> Exchange<'a> {
         };
         let mut plan = parts.begin_plan(planning, goal)?;
         plan.interim_notes.insert(0, volumes.note());
+        plan.notes.extend(volumes.lasting_notes(situation));
 
         // Prepare the data of both members for its next role, while the primary accepts writes.
         // Until the promotion, a run that stops is undone.
@@ -80,26 +103,49 @@ impl<'a> Exchange<'a> {
         let mut prepare = unpromoted.with(promotion.before.clone());
         prepare.undo.defers = Some(to.clone());
 
-        // Keep both members from starting again with their present volumes. An undo ends the fences
-        // first, because it needs a running primary for its commands.
-        let mut fence_both =
-            unpromoted.with([from, to].map(|member| fence::fence_step(situation, member)));
-        fence_both.undo.is_first = true;
+        // Keep both members from starting again with their present volumes. An undo releases them
+        // first, because it needs a running primary for its commands. A held pod that is evicted
+        // does not return, so no step waits for it.
+        let candidate_runs = Check::Pod(candidate.pod.clone(), PodIs::Kept);
+        let both_run = [
+            Check::Pod(primary.pod.clone(), PodIs::Kept),
+            candidate_runs.clone(),
+        ];
+        let holds = [from, to].map(|member| hold::hold(member, Vec::new()));
+        let mut hold_both = unpromoted.with(as_long_as(&both_run, holds.to_vec()));
+        hold_both.undo.is_first = true;
+        hold_both.undo.requires.push(only_primaries([from, to]));
 
         // Stop the writes, and then the primary.
-        let stop_writes = paused.with(promotion.fence.clone());
+        let stop_writes = paused.with(as_long_as(
+            slice::from_ref(&candidate_runs),
+            promotion.fence.clone(),
+        ));
         let mut delete = fence::delete_pod(situation, &primary.pod);
-        for member in [from, to] {
-            let is_fenced = MemberIs::Fenced(situation.bound_volumes(member));
-            delete
-                .requires
-                .push(Check::Member(member.clone(), is_fenced));
-        }
+        delete.requires.extend(both_run);
+        delete
+            .requires
+            .extend([from, to].map(|member| Check::Member(member.clone(), MemberIs::Held)));
         delete.requires.extend(details.may_stop.clone());
+        delete.ensures.push(candidate_runs.clone());
         delete.ensures.extend(details.stopped_when.clone());
         let mut stop_primary = paused.with([delete]);
         if let Some(why) = &details.restart_risk {
             stop_primary.undo.risks.push((Rule::StaleData, why.clone()));
+        }
+
+        // The controller may create no pod while one with a lower ordinal is down, such as the
+        // candidate. So a primary with a higher ordinal gets its next pod now, and a fence takes
+        // the place of its hold.
+        let mut is_down = MemberIs::Held;
+        let mut next_pod = paused.with([]);
+        if !is_first_ordinal(situation, from) {
+            is_down = MemberIs::Fenced(situation.bound_volumes(from));
+            next_pod.steps = as_long_as(
+                slice::from_ref(&candidate_runs),
+                fenced_next_pod(situation, &primary.pod),
+            );
+            next_pod.undo.is_first = true;
         }
 
         // Promote the data of the candidate in its own pod, where no client finds it. This is the
@@ -107,8 +153,12 @@ impl<'a> Exchange<'a> {
         let mut promote = Phase {
             holds: vec![only_primaries([from, to])],
             undo: promotion_undo(from, &details.takeover),
-            ..paused.with(promotion.promote.clone())
+            ..paused.with(as_long_as(&[candidate_runs], promotion.promote.clone()))
         };
+        for step in &mut promote.steps {
+            step.requires
+                .push(Check::Member(from.clone(), is_down.clone()));
+        }
         phases::explain_point_of_no_return(
             &mut promote,
             &format!("promote {to} again to switch back"),
@@ -122,13 +172,14 @@ impl<'a> Exchange<'a> {
             &candidate.pod,
             &details.takeover,
         );
+
         take_over.steps.extend(clients.after_restart.clone());
 
         // Give the candidate the volumes of the old primary. The step does not wait for its pod: a
         // replica may only become ready through the later steps of the engine.
         let mut rebind = volumes.rebind(to, volumes.delay.is_some());
-        rebind.ensures.clear();
-        let mut attach = Promoted::new(from, [to], &[]).phase([rebind]);
+        rebind.timeout = fence::START_TIMEOUT;
+        let mut attach = Promoted::new(from, [to], &[]).phase([hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
 
         // Make the candidate a replica, if a node can run it with these volumes.
@@ -145,17 +196,22 @@ impl<'a> Exchange<'a> {
                     .insert(0, Check::Member(to.clone(), MemberIs::NotFailing));
                 first.timeout = fence::START_TIMEOUT;
             }
-            attach.steps.extend(demote);
+            attach.steps.extend(as_long_as(
+                &[Check::Member(to.clone(), MemberIs::InRange)],
+                demote,
+            ));
         }
         attach.steps.extend(clients.write_test(planning, primary));
 
         let plan = plan.with_phases([
             prepare,
-            fence_both,
+            hold_both,
             stop_writes,
             stop_primary,
+            next_pod,
             promote,
             take_over,
+            Phase::of([rebind]),
             attach,
         ]);
         let plan = pooler::around_switchover(situation, from, phases::keeping_source(plan));
@@ -163,7 +219,32 @@ impl<'a> Exchange<'a> {
     }
 }
 
-/// An undo first cancels the promotion. If it is too late for that, the fences must stay for
+/// With `OnDelete`, the next pod of the primary may be the first with a new template. The way back
+/// would start it with the same one.
+fn check_next_revision(situation: &Situation<'_>, primary: &PodName) -> Option<Objection> {
+    let set = situation.set_of(primary.as_str());
+    let next = Some(set.status.update_revision.as_str());
+    let pods = situation.snapshot.pods_of(&[set]);
+    let is_proven = pods
+        .iter()
+        .any(|pod| pod.revision() == next && (pod.is_ready() || pod.name() == *primary));
+    if set.update != UpdateStrategy::OnDelete || is_proven {
+        return None;
+    }
+    Some(
+        Rule::Canary
+            .permanent(format!(
+                "{primary} would restart with a new template that no pod runs yet"
+            ))
+            .requirement("the primary must be known to start again")
+            .fix(text!(
+                "finish the rollout first with {}; --to-revision goes back",
+                situation.command("rollout", "")
+            )),
+    )
+}
+
+/// An undo first cancels the promotion. If it is too late for that, the holds must stay for
 /// `resume`.
 pub(super) fn promotion_undo(primary: &PodName, takeover: &Takeover) -> UndoRules {
     let mut requires = vec![only_primaries([primary])];
@@ -185,40 +266,116 @@ pub(super) fn take_over(
     takeover: &Takeover,
 ) -> Phase {
     let primary = &volumes.primary;
-    let is_deleted = |pod: &ObjectRef| Check::Pod(pod.clone(), PodIs::Deleted);
+    let candidate = &PodName(candidate_pod.name.clone());
+    let primary_stopped = primary_pod.map(|pod| Check::Pod(pod.clone(), PodIs::Stopped));
 
-    // With OrderedReady, the controller creates no pod while one with a lower ordinal is missing.
-    // So a candidate with a lower ordinal must run until the primary has its next pod.
-    // https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees
-    let set = situation.set_of(primary.as_str());
     let mut stop_candidate = fence::delete_pod(situation, candidate_pod);
-    if set.pod_management == PodManagement::OrderedReady
-        && let Some(candidate_ordinal) = set.ordinal_of(&candidate_pod.name)
-        && let Some(primary_ordinal) = set.ordinal_of(primary.as_str())
-        && candidate_ordinal < primary_ordinal
-    {
-        stop_candidate.requires.extend(primary_pod.map(is_deleted));
+    if !is_first_ordinal(situation, primary) {
+        stop_candidate.requires.extend(primary_stopped.clone());
         stop_candidate
             .requires
             .push(Check::Set(SetHas::Pods(vec![primary.clone()])));
     }
+    stop_candidate
+        .ensures
+        .push(Check::Pod(candidate_pod.clone(), PodIs::Stopped));
+    stop_candidate.ensures.extend(primary_stopped);
+    stop_candidate.timeout = stop_candidate.timeout.max(fence::START_TIMEOUT);
 
-    let mut rebind = volumes.rebind(primary, false);
-    rebind.requires.extend(primary_pod.map(is_deleted));
-    rebind.requires.push(is_deleted(candidate_pod));
-    rebind.ensures.extend(takeover.started_when.clone());
+    let is_ready =
+        [MemberIs::NotFailing, MemberIs::Ready].map(|is| Check::Member(primary.clone(), is));
+    let mut start = hold::start(primary, is_ready.to_vec());
+    start.ensures.extend(takeover.started_when.clone());
 
-    let mut phase = Phase::of([stop_candidate, rebind]);
+    let mut phase = Phase::of([stop_candidate, volumes.rebind(primary, false), start]);
     phase.steps.extend(takeover.enable_writes.clone());
     phase.outage = Some(Outage::Down);
-    phase.undo.way_back = Some(Box::new(volumes.way_back()));
+
+    phase.holds.push(only_primaries([primary, candidate]));
+    phase.undo.way_back = way_back(situation, volumes, primary_pod, candidate_pod);
     phase
+}
+
+/// The steps that start the primary with its own volumes after the point of no return.
+fn way_back(
+    situation: &Situation<'_>,
+    volumes: &VolumeExchange<'_>,
+    primary_pod: Option<&ObjectRef>,
+    candidate_pod: &ObjectRef,
+) -> Vec<Step> {
+    let primary = &volumes.primary;
+    let candidate = &PodName(candidate_pod.name.clone());
+
+    // An undo that is refused at its first step leaves `resume` possible.
+    let description = format!("make sure that {primary} can start with its own volumes");
+    let undo = Undo::NotNeeded {
+        why: "it changes nothing".to_owned(),
+    };
+    let mut check = Step::idempotent(Effect::Wait { description }, undo, fence::START_TIMEOUT);
+    check.requires.push(only_primaries([primary, candidate]));
+    check
+        .requires
+        .extend(primary_pod.map(|pod| Check::Pod(pod.clone(), PodIs::Stopped)));
+    for own in situation.bound_volumes(primary) {
+        check
+            .requires
+            .push(Check::Volume(own.volume, VolumeIs::Reachable));
+    }
+
+    let stop_candidate = Step {
+        when: When::UnlessApplied,
+        ..fence::delete_pod(situation, candidate_pod)
+    };
+    vec![
+        check,
+        stop_candidate,
+        volumes.give_back(primary),
+        hold::start(primary, Vec::new()),
+        volumes.give_back(candidate),
+        hold::release(candidate),
+    ]
+}
+
+/// Whether the controller creates the pod of a member whatever the state of the others is. Older
+/// ones stop at a held pod even without `OrderedReady`.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees>
+fn is_first_ordinal(situation: &Situation<'_>, member: &PodName) -> bool {
+    let set = situation.set_of(member.as_str());
+    *member == set.pod_name(set.first_ordinal)
+}
+
+/// The steps that give a held member a new pod, which its fence keeps pending.
+fn fenced_next_pod(situation: &Situation<'_>, pod: &ObjectRef) -> Vec<Step> {
+    let member = PodName(pod.name.clone());
+    let mut fence = fence::fence_step(situation, &member);
+    fence
+        .requires
+        .push(Check::Member(member.clone(), MemberIs::HeldDown));
+    fence.timeout = fence::START_TIMEOUT;
+
+    let mut release = hold::release(&member);
+    release.ensures = vec![
+        Check::Pod(pod.clone(), PodIs::Deleted),
+        Check::Set(SetHas::Pods(vec![member])),
+    ];
+    vec![fence, release]
+}
+
+/// Lets all waits of these steps end at once if one of the checks fails.
+pub(super) fn as_long_as(checks: &[Check], mut steps: Vec<Step>) -> Vec<Step> {
+    for step in &mut steps {
+        step.requires.extend_from_slice(checks);
+        if !step.ensures.is_empty() {
+            step.ensures.extend_from_slice(checks);
+        }
+    }
+    steps
 }
 
 /// The volumes to exchange; `None` if the candidate itself can become the primary.
 ///
 /// # Errors
-/// If the candidate cannot become the primary, and the volumes cannot be exchanged either.
+/// If the candidate cannot become the primary, and the volumes of the two do not match.
 pub(super) fn volumes_if_needed<'a>(
     situation: &Situation<'a>,
     primary: &PodName,
@@ -235,13 +392,7 @@ pub(super) fn volumes_if_needed<'a>(
     let Some(cause) = reasons.into_iter().next() else {
         return Ok(None);
     };
-    match VolumeExchange::new(situation, primary, candidate, cause.reason) {
-        Ok(volumes) => Ok(Some(volumes)),
-        Err(objection) => Err(Objection {
-            fix: objection.fix.or(cause.fix),
-            ..objection
-        }),
-    }
+    VolumeExchange::paired(situation, primary, candidate, cause.reason).map(Some)
 }
 
 /// Whether the request and the database allow an exchange at all.

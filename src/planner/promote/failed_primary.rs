@@ -1,14 +1,16 @@
 //! Finds the primary that has failed, and the reasons to doubt that it is the right member.
 
 use super::clients::{no_writes_routed, pod_or_template};
-use super::{Promote, checks, member_server};
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
+use super::{Promote, checks, fence, member_server, pod_fence};
+use crate::analyze::{
+    POD_NAME_LABEL, is_for_writes, is_kubelet_silent, is_primary_label, selects_labels,
+};
 use crate::engine::{FailedPrimary, MemberServer};
 use crate::model::{
     ContainerName, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Service, Verdict, is_at,
 };
 use crate::phrase::list;
-use crate::planner::Situation;
+use crate::planner::{Situation, access};
 
 /// A server that has run for fewer seconds after a crash is expected to crash again.
 const CRASH_SECONDS: i64 = 20;
@@ -121,24 +123,20 @@ pub(super) fn locate(
     situation: &Situation<'_>,
     name: &PodName,
 ) -> Result<FailedPrimary, Objection> {
-    for (resource, noun) in [
-        (Resource::Claims, "PVCs"),
-        (Resource::Volumes, "PVs"),
-        (Resource::Nodes, "nodes"),
-    ] {
-        if let Some(gap) = situation.snapshot.gap(resource) {
-            return Err(Rule::NotRead
-                .unknown(format!("{noun} are unknown ({})", gap.why))
-                .requirement(
-                    "the volumes and the node of the former primary must be known to fence it",
-                ));
-        }
+    let snapshot = situation.snapshot;
+    if let Some(gap) = snapshot.gap(Resource::Claims) {
+        return Err(access::not_read(gap)
+            .requirement("the volumes of the former primary must be known to fence it"));
     }
 
-    let volumes = situation.bound_volumes(name);
-    if volumes.is_empty() && !situation.topology.has_failover_manager() {
+    let has_volume = if snapshot.has_read(Resource::Volumes) && !situation.is_fenced(name) {
+        !situation.bound_volumes(name).is_empty()
+    } else {
+        !situation.set_of(name.as_str()).claims_of(name).is_empty()
+    };
+    if !has_volume && !situation.topology.has_failover_manager() {
         return Err(Rule::Fence
-            .permanent(format!("{name} has no volume from a volumeClaimTemplate"))
+            .permanent(format!("{name} has no PVC of its own"))
             .requirement(
                 "a member without such a volume cannot be kept from starting as a second primary",
             )
@@ -148,14 +146,18 @@ pub(super) fn locate(
             )));
     }
 
-    let node = situation
-        .node_of(name)
-        .cloned()
+    // A pod that is held down has stopped, and no longer ties the member to its node.
+    let pod = situation.pod(name).filter(|pod| !pod.is_held_down());
+    let node = pod
+        .and_then(|pod| pod.node.clone())
         .or_else(|| situation.pinned_node_of(name));
-    let node_ready = node
-        .as_ref()
-        .is_none_or(|node| situation.node(node).is_some_and(Node::is_ready));
-    let former_node = if node.is_some() && node_ready {
+    let has_nodes = snapshot.has_read(Resource::Nodes);
+    let node_ready = match &node {
+        None => true,
+        Some(node) if has_nodes => situation.node(node).is_some_and(Node::is_ready),
+        Some(_) => pod.is_none_or(|pod| !is_kubelet_silent(snapshot, pod)),
+    };
+    let former_node = if has_nodes && node.is_some() && node_ready {
         let mut attached = situation
             .snapshot
             .volumes_of(situation.set_of(name.as_str()), name);
@@ -179,15 +181,49 @@ pub(super) fn locate(
             .iter()
             .find_map(|row| situation.container(situation.pod(&row.pod)?)),
     };
-    Ok(FailedPrimary {
+    let mut failed = FailedPrimary {
         pod: name.clone(),
         server,
         container: container.unwrap_or_default(),
-        volumes,
+        volumes: fence::volumes_to_fence(situation, name),
         node,
         node_ready,
         former_node,
-    })
+    };
+
+    if let Some(objection) = pod_fence::check_next_pod(situation, &failed) {
+        return Err(objection);
+    }
+    // The fence removes this pod, so a loss that was measured there could not be measured again.
+    if pod_fence::needs_next_pod(situation, &failed) {
+        failed.server = None;
+    }
+    Ok(failed)
+}
+
+/// Why no kubelet will confirm that the server has stopped, although no node is known to be down.
+pub(super) fn why_stop_is_unconfirmed(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+) -> Option<String> {
+    if failed.lost_node().is_some() {
+        return None;
+    }
+    let name = &failed.pod;
+    let pod = situation.pod(name);
+    if pod.is_some() && pod_fence::needs_next_pod(situation, failed) {
+        return Some(format!(
+            "pod/{name} is removed without the confirmation of its kubelet"
+        ));
+    }
+
+    // The pod that ran the server may have been force-deleted. Only the PVs lead to its node.
+    let snapshot = situation.snapshot;
+    let can_find_node = snapshot.has_read(Resource::Volumes) && snapshot.has_read(Resource::Nodes);
+    if !can_find_node && pod.is_none_or(|pod| pod.phase == "Pending") {
+        return Some(format!("the node on which {name} last ran is unknown"));
+    }
+    None
 }
 
 /// The container of a member, if commands can run in it.
@@ -226,7 +262,10 @@ pub(super) fn silent_node<'f>(
     situation: &Situation<'_>,
     failed: &'f FailedPrimary,
 ) -> Option<&'f NodeName> {
-    failed.lost_node().filter(|node| situation.is_silent(node))
+    let node = failed.lost_node()?;
+    // Only a complete list of Nodes can show that one was declared to be off.
+    let is_silent = !situation.snapshot.has_read(Resource::Nodes) || situation.is_silent(node);
+    is_silent.then_some(node)
 }
 
 /// Since when the node of the failed primary, or else its pod, is not ready. A server that only

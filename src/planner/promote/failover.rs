@@ -3,7 +3,7 @@
 use super::clients::plan_failover_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
-use super::{Planning, candidates, failed_primary, fence, loss, role_reset};
+use super::{Planning, candidates, failed_primary, fence, loss, pod_fence, role_reset};
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -142,6 +142,8 @@ impl Failover {
         let failed = &failed_after_measurement;
         match fence::can_start(situation, failed) {
             Ok(()) => {
+                plan.interim_notes
+                    .extend(pod_fence::notes(situation, failed));
                 let steps = fence::rejoin(situation, failed, rejoin.as_ref());
                 phases.push(Phase {
                     on_failure: OnFailure::Conclude,
@@ -150,6 +152,9 @@ impl Failover {
             }
             Err(why) => {
                 plan.left_down.push(fence::left_down(situation, failed));
+                plan.notes.extend(pod_fence::notes(situation, failed));
+                plan.notes
+                    .extend(pod_fence::rejoin_note(situation, failed, to));
                 if failed.node_ready {
                     plan.interim_notes
                         .push(text!("{from} does not start again in this run: {why}"));

@@ -5,11 +5,14 @@ use super::clients::ClientRouting;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted};
 use super::volumes::VolumeExchange;
-use super::{Planning, candidates, exchange, failover, fence, loss};
+use super::{Planning, Promote, candidates, exchange, failover, fence, loss};
 use crate::engine::{FailedPrimary, FailoverByExchangeDetails, MemberServer, PromotionRequest};
 use crate::model::{Objection, Uid};
-use crate::plan::{Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, Step};
-use crate::planner::Situation;
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, PodIs,
+    Step,
+};
+use crate::planner::{Situation, hold};
 
 /// See [`Method::FailoverByExchange`](super::Method::FailoverByExchange).
 pub struct FailoverByExchange<'a> {
@@ -36,8 +39,13 @@ impl<'a> FailoverByExchange<'a> {
         }
     }
 
-    pub(super) fn objections(&self, situation: &Situation<'_>) -> Vec<Objection> {
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
         let mut found = Vec::from_iter(candidates::check_running(situation, &self.parts.to));
+        found.extend(self.volumes.objections(situation, request));
         found.extend(self.parts.objections(situation));
         found
     }
@@ -69,6 +77,7 @@ impl<'a> FailoverByExchange<'a> {
         };
         let mut plan = parts.begin_plan(planning, goal)?;
         plan.interim_notes.insert(0, volumes.note());
+        plan.notes.extend(volumes.lasting_notes(situation));
         let measurement = loss::announce(planning, &mut plan, failed, unreplicated)?;
         if measurement.is_empty() {
             plan.interim_notes
@@ -95,8 +104,15 @@ impl<'a> FailoverByExchange<'a> {
         // Keep the candidate from starting again with its volumes, and promote its data. This is
         // the point of no return.
         phases.push(rules.with(promotion.fence.clone()));
-        phases.push(rules.with([fence::fence_step(situation, to)]));
-        let mut promote = rules.with(promotion.promote.clone());
+        let candidate_runs = [Check::Pod(candidate.pod.clone(), PodIs::Kept)];
+        phases.push(rules.with(exchange::as_long_as(
+            &candidate_runs,
+            vec![hold::hold(to, Vec::new())],
+        )));
+        let mut promote = rules.with(exchange::as_long_as(
+            &candidate_runs,
+            promotion.promote.clone(),
+        ));
         promote.undo = exchange::promotion_undo(from, takeover);
         fence::require_before_promotion(situation, &mut promote, failed, siblings);
         phases::explain_point_of_no_return(&mut promote, failover::NO_RETURN);
@@ -119,6 +135,7 @@ impl<'a> FailoverByExchange<'a> {
                     pod: pod.clone(),
                     grace_seconds: 0,
                 },
+                applied_when: AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Deleted)),
                 ..fence::delete_pod(situation, pod)
             };
             take_over.steps.insert(0, force);
@@ -127,7 +144,8 @@ impl<'a> FailoverByExchange<'a> {
         phases.push(take_over);
 
         // Give the candidate the old volumes, fenced, and let the other replicas follow.
-        let mut attach = Promoted::new(from, [to], &[]).phase([volumes.rebind(to, true)]);
+        let mut attach =
+            Promoted::new(from, [to], &[]).phase([volumes.rebind(to, true), hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
         attach
             .steps

@@ -1,15 +1,17 @@
 //! The steps that keep a former primary from starting, and those with which it rejoins as a
 //! replica.
 
-use super::Planning;
-use super::failed_primary::{locate, unresponsive};
+use super::failed_primary::{locate, unresponsive, why_stop_is_unconfirmed};
+use super::{Planning, clients, pod_fence};
 use crate::engine::{AcceptedLoss, FailedPrimary, Rejoin, Unreplicated};
-use crate::model::{Known, NodeName, PodManagement, PodName, Rule};
+use crate::model::{Known, NodeName, Objection, PodManagement, PodName, Resource, Rule, Verdict};
+use crate::phrase::{CommandLine, kubectl, text};
 use crate::plan::{
     AppliedWhen, BoundVolume, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef,
     OnFailure, Phase, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
-use crate::planner::{Situation, helper};
+use crate::planner::migrate::check_other_copies;
+use crate::planner::{Situation, access, helper};
 
 /// Timeout of one request.
 pub(super) const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
@@ -27,10 +29,11 @@ const MIN_GRACE_SECONDS: u32 = 1;
 /// The former primaries that earlier runs have left fenced, and whose pods have stopped or are
 /// terminating.
 pub(super) fn fenced_members(situation: &Situation<'_>) -> impl Iterator<Item = FailedPrimary> {
+    // A finalizer does not keep a pending pod from starting.
     let is_stopped = |member: &PodName| {
-        situation
-            .pod(member)
-            .is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some())
+        situation.pod(member).is_none_or(|pod| {
+            (pod.node.is_none() && !pod.is_fenced()) || pod.meta.deleting.is_some()
+        })
     };
     let fenced = unresponsive(situation)
         .into_iter()
@@ -47,6 +50,17 @@ pub(super) fn scheduled_pod(
         .pod(&failed.pod)
         .filter(|pod| pod.node.is_some())
         .map(|pod| ObjectRef::of(&pod.meta))
+}
+
+/// The volumes by which a member is fenced, or would be. Empty for a [`pod_fence`].
+pub(super) fn volumes_to_fence(situation: &Situation<'_>, member: &PodName) -> Vec<BoundVolume> {
+    if situation.has_fenced_volumes(member) {
+        return situation.bound_volumes(member);
+    }
+    if situation.has_fenced_pod(member) || access::check_volumes(situation).is_some() {
+        return Vec::new();
+    }
+    situation.bound_volumes(member)
 }
 
 /// The step that takes its volumes from a member, or returns them.
@@ -69,7 +83,7 @@ pub(in crate::planner) fn set_fence(
 
 /// The step that keeps a member from starting again with its volumes.
 pub(in crate::planner) fn fence_step(situation: &Situation<'_>, member: &PodName) -> Step {
-    set_fence(member, &situation.bound_volumes(member), true)
+    set_fence(member, &volumes_to_fence(situation, member), true)
 }
 
 /// The step that deletes the pod of a working server. It does not wait for the server to stop.
@@ -98,7 +112,7 @@ fn deletion(pod: &ObjectRef, grace_seconds: u32) -> Step {
 
 /// Fences a former primary: takes its volumes, and deletes its pod.
 pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Step> {
-    let mut steps = Vec::from_iter(take_volumes(situation, failed));
+    let mut steps = Vec::from_iter(raise(situation, failed));
     if let Some(pod) = situation.pod(&failed.pod) {
         steps.push(stop(situation, failed, &ObjectRef::of(&pod.meta)));
     }
@@ -114,7 +128,7 @@ pub(super) fn failover_phases(
 ) -> Vec<Phase> {
     let situation = planning.situation;
     let mut phases = Vec::new();
-    if let Some(step) = take_volumes(situation, failed) {
+    if let Some(step) = raise(situation, failed) {
         phases.push(rules.with([step]));
     }
 
@@ -148,7 +162,7 @@ pub(super) fn failover_phases(
     phases
 }
 
-fn take_volumes(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Step> {
+fn raise(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Step> {
     // A failover manager makes the member a replica when it returns.
     if situation.topology.has_failover_manager() {
         return None;
@@ -157,7 +171,25 @@ fn take_volumes(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Ste
     if situation.is_fenced(&failed.pod) {
         return None;
     }
-    Some(set_fence(&failed.pod, &failed.volumes, true))
+
+    let mut step = set_fence(&failed.pod, &failed.volumes, true);
+    if pod_fence::needs_next_pod(situation, failed) {
+        let grace_seconds = situation.set_of(failed.pod.as_str()).grace_seconds();
+        step.timeout = Timeout::seconds(POD_STOP_SECONDS + u64::from(grace_seconds));
+    } else if failed.volumes.is_empty()
+        && let Some(pod) = situation.pod(&failed.pod)
+        && pod.meta.deleting.is_none()
+    {
+        // The user has not confirmed the forced deletion that a terminating pod needs.
+        step.requires.push(Check::Unless {
+            exception: Box::new(Check::Member(
+                failed.pod.clone(),
+                MemberIs::Fenced(Vec::new()),
+            )),
+            check: Box::new(Check::Pod(ObjectRef::of(&pod.meta), PodIs::Kept)),
+        });
+    }
+    Some(step)
 }
 
 /// The step that deletes the pod of a former primary, and waits as far as its node allows.
@@ -241,14 +273,17 @@ fn promotion_preconditions(
 }
 
 /// A pod that was scheduled before the fence may have mounted its volumes.
-fn fenced_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> [Check; 2] {
-    [
-        MemberIs::Fenced(failed.volumes.clone()),
-        MemberIs::NotScheduled {
-            terminating: scheduled_pod(situation, failed),
-        },
-    ]
-    .map(|is| Check::Member(failed.pod.clone(), is))
+fn fenced_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
+    let check = |is| Check::Member(failed.pod.clone(), is);
+    let mut checks = Vec::new();
+    // The PVs that another user has fenced may be unreadable, or deleted.
+    if situation.fenced_claim_without_volume(&failed.pod).is_none() {
+        checks.push(check(MemberIs::Fenced(failed.volumes.clone())));
+    }
+    checks.push(check(MemberIs::NotScheduled {
+        terminating: scheduled_pod(situation, failed),
+    }));
+    checks
 }
 
 /// The steps with which a fenced primary rejoins.
@@ -301,8 +336,68 @@ pub(super) fn left_down(situation: &Situation<'_>, failed: &FailedPrimary) -> Do
     }
 }
 
+/// Refuses if this user cannot return its volumes to a fenced member.
+pub(super) fn check_liftable(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    if !situation.has_fenced_volumes(member) {
+        return None;
+    }
+    if let Some(objection) = access::check_volumes(situation) {
+        return Some(objection.requirement(format!(
+            "{member} is fenced by its PVs, which must be bound again"
+        )));
+    }
+    check_volume_exists(situation, member)
+}
+
+/// Refuses if the PV of a fenced member was deleted.
+pub(in crate::planner) fn check_volume_exists(
+    situation: &Situation<'_>,
+    member: &PodName,
+) -> Option<Objection> {
+    if !situation.snapshot.has_read(Resource::Volumes) {
+        return None;
+    }
+    let claim = situation.fenced_claim_without_volume(member)?;
+    let objection = Rule::Claim
+        .permanent(format!("the PV of pvc/{} was deleted", claim.meta.name))
+        .requirement(format!("{member} needs a volume"));
+
+    // An empty member may start as a primary, so it must get neither clients nor replicas.
+    if check_other_copies(situation, member).is_some()
+        || clients::no_writes_routed(situation, member) != Verdict::Holds
+    {
+        return Some(objection);
+    }
+
+    let mut commands = Vec::new();
+    for (_, name) in situation.set_of(member.as_str()).claims_of(member) {
+        commands.push(kubectl(
+            "delete pvc {} --wait=false -n {}",
+            &[&name, situation.namespace()],
+        ));
+    }
+    if situation.pod(member).is_some() {
+        commands.push(situation.force_deletion(member).line());
+    }
+    Some(objection.fix(text!(
+        "{} starts {member} on an empty volume; then check that it has joined, because its \
+         template may make it a second primary",
+        commands.into_iter().collect::<CommandLine>()
+    )))
+}
+
 /// Whether the pod of a fenced primary could start now.
 pub(super) fn can_start(situation: &Situation<'_>, failed: &FailedPrimary) -> Result<(), String> {
+    if let Some(objection) = check_liftable(situation, &failed.pod) {
+        return Err(objection.reason);
+    }
+    // Its volumes may still be in use. For a fenced member, the user has confirmed that they are
+    // not.
+    if !situation.is_fenced(&failed.pod)
+        && let Some(why) = why_stop_is_unconfirmed(situation, failed)
+    {
+        return Err(why);
+    }
     if let Some(node) = failed.lost_node() {
         return Err(format!("node/{node} is down"));
     }
@@ -348,8 +443,8 @@ pub(super) fn awaited_member<'p>(
 mod tests {
     use super::*;
     use crate::analyze::Criteria;
-    use crate::analyze::tests::build::TestCluster;
-    use crate::model::Verdict;
+    use crate::analyze::tests::build::{TestCluster, ago};
+    use crate::model::FENCE_FINALIZER;
     use crate::plan::{Goal, RunId};
     use crate::planner::judge;
 
@@ -360,6 +455,12 @@ mod tests {
             max_lag_bytes: 0,
             engine: Some("postgres".to_owned()),
         };
+        cluster
+            .pod(0)
+            .meta
+            .finalizers
+            .push(FENCE_FINALIZER.to_owned());
+        cluster.pod(0).meta.deleting = ago(5);
         let set = cluster.set().clone();
         let failed = FailedPrimary {
             pod: "db-0".into(),

@@ -1,6 +1,6 @@
 //! The data that a failover loses: how it is measured, limited and confirmed.
 
-use super::failed_primary::{failed_at, silent_node};
+use super::failed_primary::{failed_at, silent_node, why_stop_is_unconfirmed};
 use super::fence::REQUEST_TIMEOUT;
 use super::{Method, Planning, Promote, member_server, parts, request_of};
 use crate::engine::{AcceptedLoss, DataLoss, FailedPrimary, HelperTask, OldPrimary, Unreplicated};
@@ -82,6 +82,24 @@ pub(super) fn announce(
         }
     }
 
+    if let Some(why) = why_stop_is_unconfirmed(situation, failed) {
+        plan.confirmations.push(Confirmation {
+            statement: format!(
+                "the server of {from} has stopped, or its node is powered off; otherwise there are \
+                 two primaries"
+            ),
+            word: "stopped".to_owned(),
+        });
+        if request.is_unattended {
+            objections.push(
+                Rule::NodeOff
+                    .unknown(why)
+                    .requirement("a primary that still runs accepts writes from connected clients")
+                    .fix("make sure that it has stopped, and confirm this with --allow node-off"),
+            );
+        }
+    }
+
     // A server that does not respond to probes may still serve clients.
     if failed.server.is_some() {
         plan.interim_notes.push(text!(
@@ -144,6 +162,7 @@ fn can_move(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
             && volumes().all(|(_, volume)| volume.is_accessible_from(node))
     };
     !failed.node_ready
+        && !failed.volumes.is_empty()
         && situation.topology.has_manual_roles()
         && situation.pinned_node_of(&failed.pod).is_none()
         && situation.snapshot.nodes.iter().any(can_use)
@@ -283,7 +302,13 @@ pub(in crate::planner) fn is_loss_at_most(
             let promotion = &failover.parts.promotion;
             lost_transactions(&promotion.details.unreplicated, &promotion.objections)
         }
-        Some(Err(objection)) => Known::Unknown(objection.reason),
+        Some(Err(objections)) => {
+            let reasons: Vec<String> = objections
+                .into_iter()
+                .map(|objection| objection.reason)
+                .collect();
+            Known::Unknown(reasons.join("; "))
+        }
         Some(Ok(_)) | None => return Verdict::broken("the plan is not a failover"),
     };
     match lost {

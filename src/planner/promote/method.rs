@@ -10,7 +10,8 @@ use super::repair::Repair;
 use super::switchover::Switchover;
 use super::transfer::{self, StepDown, Transfer};
 use super::two_primaries::KeepPrimary;
-use super::{Planning, Promote, checks, flags, parts, refusal};
+use super::volumes::VolumeExchange;
+use super::{Planning, Promote, checks, flags, obstacles, parts, refusal};
 use crate::engine::{LeaderTransfer, OldPrimary};
 use crate::model::{Objection, PodName, Rule};
 use crate::plan::{Plan, RunId, Step};
@@ -157,16 +158,53 @@ impl<'a> Method<'a> {
         situation: &Situation<'a>,
         to: &PodName,
         request: &Promote,
-    ) -> Result<Self, Objection> {
+    ) -> Result<Self, Vec<Objection>> {
         if transfer::applies(situation) {
-            let transfer = Transfer::new(situation, to, request)?;
+            let transfer =
+                Transfer::new(situation, to, request).map_err(|objection| vec![objection])?;
             return Ok(Self::Transfer(Box::new(transfer)));
         }
 
-        let old_primary = parts::find_old_primary(situation, to, request)?;
-        let members = parts::engine_request(situation, &old_primary, to, request)?;
-        let volumes = exchange::volumes_if_needed(situation, &old_primary.name(), to, request)?;
+        let old_primary =
+            parts::find_old_primary(situation, to, request).map_err(|objection| vec![objection])?;
+        let from = old_primary.name();
+        let replacing = |volumes: Option<VolumeExchange<'a>>| {
+            Self::replacing(situation, old_primary.clone(), to, request, volumes)
+                .map_err(|objection| vec![objection])
+        };
 
+        let to_exchange = match exchange::volumes_if_needed(situation, &from, to, request) {
+            Ok(None) => return replacing(None),
+            Ok(Some(volumes)) => {
+                let objections = volumes.objections(situation, request);
+                let method = replacing(Some(volumes))?;
+                if request.overrides.remaining(objections).is_empty() {
+                    return Ok(method);
+                }
+                method.own_objections(situation, request)
+            }
+            Err(objection) => vec![objection],
+        };
+        let in_own_pod = replacing(None)?.own_objections(situation, request);
+        Err(obstacles::of_both_ways(
+            situation,
+            request,
+            &from,
+            to,
+            to_exchange,
+            in_own_pod,
+        ))
+    }
+
+    /// The method by which `to` replaces a primary, with or without an exchange of `volumes`.
+    fn replacing(
+        situation: &Situation<'a>,
+        old_primary: OldPrimary,
+        to: &PodName,
+        request: &Promote,
+        volumes: Option<VolumeExchange<'a>>,
+    ) -> Result<Self, Objection> {
+        let members = parts::engine_request(situation, &old_primary, to, request)?;
         Ok(match (old_primary, volumes) {
             (OldPrimary::Healthy(primary), Some(volumes)) => Self::Exchange(Box::new(
                 Exchange::new(situation, primary, members, volumes),
@@ -259,10 +297,10 @@ impl<'a> Method<'a> {
     ) -> Vec<Objection> {
         match self {
             Self::Switchover(switchover) => switchover.parts.objections_to_role_change(situation),
-            Self::Exchange(exchange) => exchange.parts.objections_to_switchover(situation),
+            Self::Exchange(exchange) => exchange.objections(situation, request),
             Self::Election(election) => election.parts.objections_to_role_change(situation),
             Self::Failover(failover) => failover.objections(situation),
-            Self::FailoverByExchange(failover) => failover.objections(situation),
+            Self::FailoverByExchange(failover) => failover.objections(situation, request),
             Self::Transfer(transfer) => transfer.objections(situation),
             Self::StepDown(step_down) => step_down.objections(),
             Self::LeadShards { .. } => Vec::new(),

@@ -5,6 +5,7 @@
 //! run.
 
 mod candidates;
+mod capacity;
 pub(super) mod checks;
 pub(super) mod clients;
 mod election;
@@ -16,9 +17,11 @@ pub(super) mod fence;
 mod flags;
 pub(super) mod loss;
 mod method;
+mod obstacles;
 pub(super) mod old_primary;
 mod parts;
 mod phases;
+pub(super) mod pod_fence;
 mod repair;
 mod role_reset;
 mod switchover;
@@ -99,12 +102,12 @@ pub fn promote(
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
     let mut objections = candidates::check_replaceable(situation, request)?;
-    let refuse = |objection| refusal(situation, Some(to), request, vec![objection]);
+    let refuse = |objections| refusal(situation, Some(to), request, objections);
     if !candidates::followers(situation)
         .iter()
         .any(|row| row.pod == *to)
     {
-        return Err(refuse(candidates::not_a_replica(situation, to)));
+        return Err(refuse(vec![candidates::not_a_replica(situation, to)]));
     }
     let method = Method::for_candidate(situation, to, request).map_err(refuse)?;
     objections.extend(flags::check(situation, &method, request));

@@ -144,22 +144,18 @@ pub(in crate::planner) fn is_safe_restart_recorded(
         .meta
         .annotations
         .get(SAFE_RESTART_ANNOTATION)
-        .and_then(|recorded| recorded.split(' ').next());
+        .map(String::as_str);
     recorded.is_some() && recorded == situation.pod(member).and_then(Pod::revision)
 }
 
 /// Annotates the revision of a member as safe to restart, so that the next switchover does not wait
 /// for the restart.
-pub(in crate::planner) fn record_safe_restart(
-    situation: &Situation<'_>,
-    member: &PodName,
-    now: Timestamp,
-) -> Step {
+pub(in crate::planner) fn record_safe_restart(situation: &Situation<'_>, member: &PodName) -> Step {
     let revision = situation
         .pod(member)
         .and_then(Pod::revision)
         .unwrap_or_default();
-    let value = format!("{revision} seen {}", now.strftime("%Y-%m-%d"));
+    let value = revision.to_owned();
     let annotated = Check::Set(SetHas::Annotation {
         key: SAFE_RESTART_ANNOTATION.to_owned(),
         value: value.clone(),

@@ -7,15 +7,15 @@
 use super::checks::check_roles_known;
 use super::clients::{ClientRouting, repair_routing};
 use super::phases::{Promoted, keeping_source, rolling_back};
-use super::{Planning, Promote, fence, loss, member_server, role_reset, volumes};
+use super::{Planning, Promote, fence, loss, member_server, pod_fence, role_reset, volumes};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairDetails, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{
     Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, SetHas, Step, Timeout, Undo,
-    UndoRules,
+    UndoRules, ask_for_cluster_role,
 };
-use crate::planner::{Refusal, Situation};
+use crate::planner::{Refusal, Situation, access};
 
 /// Timeout of each step that cleans up after an abandoned run.
 const CLEANUP_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -208,7 +208,16 @@ impl Repair {
         // Let a fenced member rejoin, which discards its unreplicated data.
         if let Some(fenced) = rejoining {
             plan.confirmations.push(loss::confirmation(fenced));
-            let steps = fence::rejoin(situation, fenced, promotion.details.rejoin.as_ref());
+            let mut steps = Vec::new();
+            // A rebuild that was interrupted may have left both fences.
+            if situation.has_fenced_pod(&fenced.pod) && !fenced.volumes.is_empty() {
+                steps.extend(pod_fence::move_to_volumes(situation, &fenced.pod));
+            }
+            steps.extend(fence::rejoin(
+                situation,
+                fenced,
+                promotion.details.rejoin.as_ref(),
+            ));
             phases.push(Phase {
                 on_failure: OnFailure::Conclude,
                 ..promoted.phase(guarded(steps, to))
@@ -229,13 +238,20 @@ impl Repair {
 
 fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refusal {
     let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, situation.namespace()]);
-    let objection = Rule::Node
-        .transient(why)
-        .requirement(format!("{pod} must be able to start"))
-        .fix(text!(
-            "wait for that, or give {pod} a new volume: {}",
-            rebuild
-        ));
+    let fix = if access::check_rebinding(situation).is_some() {
+        text!(
+            "wait for that; to give {pod} a new volume, {}",
+            ask_for_cluster_role()
+        )
+    } else {
+        text!("wait for that, or give {pod} a new volume: {}", rebuild)
+    };
+    let objection = fence::check_liftable(situation, pod).unwrap_or_else(|| {
+        Rule::Node
+            .transient(why)
+            .requirement(format!("{pod} must be able to start"))
+            .fix(fix)
+    });
     Refusal {
         operation: format!("{}, rejoin of {pod}", situation.display()),
         objections: vec![objection],

@@ -134,7 +134,7 @@ impl Switchover {
         phases.push(promoted.redirecting(clients.repeated_steps()));
         let mut last_steps = Vec::from_iter(clients.write_test(planning, candidate));
         if details.records_safe_restart {
-            last_steps.push(record_safe_restart(situation, from, planning.now));
+            last_steps.push(record_safe_restart(situation, from));
         }
         phases.push(promoted.phase(last_steps));
 

@@ -7,7 +7,9 @@ use itertools::Itertools;
 
 use super::clients::{ClientRouting, check_route, repair_routing};
 use super::repair::{blocked_members, engine_steps, guarded};
-use super::{Planning, Promote, checks, failed_primary, fence, member_server, role_reset};
+use super::{
+    Planning, Promote, checks, failed_primary, fence, member_server, pod_fence, role_reset,
+};
 use crate::engine::MemberServer;
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
@@ -116,7 +118,11 @@ impl KeepPrimary {
         // An abandoned run may have fenced the primary that stays.
         let mut steps = Vec::new();
         if situation.is_fenced(to) {
-            steps.push(fence::set_fence(to, &situation.bound_volumes(to), false));
+            steps.push(fence::set_fence(
+                to,
+                &fence::volumes_to_fence(situation, to),
+                false,
+            ));
         }
 
         // Redirect the clients, and then fence the other primaries.
@@ -130,6 +136,9 @@ impl KeepPrimary {
                     .map(irreversible),
             );
             plan.left_down.push(fence::left_down(situation, &rival));
+            plan.notes.extend(pod_fence::notes(situation, &rival));
+            plan.notes
+                .extend(pod_fence::rejoin_note(situation, &rival, to));
             // Unlike a failover, this plan promotes nobody: it need not wait until the node is off.
             if let Some(node) = failed_primary::silent_node(situation, &rival) {
                 plan.notes.push(text!(

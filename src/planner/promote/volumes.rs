@@ -1,20 +1,13 @@
 //! The volumes that two members exchange: which belong together, and whether each member can start
 //! with those of the other.
 
-use super::fence::START_TIMEOUT;
-use crate::model::{
-    Claim, ClaimTemplate, Node, NodeName, Objection, PodName, Resource, Rule, Volume, Workload,
-};
-use crate::phrase::{Text, kubectl, quantity, text};
-use crate::plan::{
-    Check, DownMember, Effect, MemberIs, ObjectRef, Rebinding, ReboundClaim, Step, Undo,
-};
-use crate::planner::Situation;
+use super::fence::REQUEST_TIMEOUT;
+use super::{Promote, capacity};
+use crate::model::{Claim, Node, NodeName, Objection, PodName, Rule, Volume, Workload};
+use crate::phrase::{Text, list, quantity, text};
+use crate::plan::{DownMember, Effect, ObjectRef, Rebinding, ReboundClaim, Step, Undo};
 use crate::planner::migrate::scheduling_conflicts;
-
-/// The only finalizer that is known to be removed from a PVC that no pod uses.
-/// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
-const PROTECTION: &str = "kubernetes.io/pvc-protection";
+use crate::planner::{Situation, access};
 
 /// The volumes that two members exchange, and why.
 pub(in crate::planner) struct VolumeExchange<'a> {
@@ -27,15 +20,19 @@ pub(in crate::planner) struct VolumeExchange<'a> {
 }
 
 /// Two volumes that their servers mount at the same place.
-struct Pair<'a> {
-    of_primary: MemberVolume<'a>,
-    of_candidate: MemberVolume<'a>,
+pub(super) struct Pair<'a> {
+    pub(super) of_primary: MemberVolume<'a>,
+    pub(super) of_candidate: MemberVolume<'a>,
 }
 
 #[derive(Clone, Copy)]
-struct MemberVolume<'a> {
-    claim: &'a Claim,
-    volume: &'a Volume,
+pub(super) struct MemberVolume<'a> {
+    /// The name of the volume in the pod.
+    pub(super) name: &'a str,
+    pub(super) claim: &'a Claim,
+    pub(super) volume: &'a Volume,
+    /// Whether the PVC is from no volumeClaimTemplate, and so has a manifest of its own.
+    is_plain: bool,
 }
 
 impl MemberVolume<'_> {
@@ -49,36 +46,48 @@ impl MemberVolume<'_> {
         }
     }
 
-    /// Whether this PVC can be deleted, and created again with the PV of the `other` member.
-    fn check_replaceable_by(self, other: Self) -> Result<(), Objection> {
+    /// Why this PVC cannot be deleted, and created again with the PV of the `other` member.
+    fn check_replaceable_by(self, other: Self) -> Vec<Objection> {
         let name = &self.claim.meta.name;
-        if !self
-            .claim
-            .access_modes
-            .iter()
-            .all(|mode| other.volume.access_modes.contains(mode))
-        {
-            let reason = format!(
-                "pv/{} lacks an access mode of pvc/{name}",
-                other.volume.meta.name
-            );
-            return Err(Rule::Target.permanent(reason));
+        let mut found = Vec::new();
+        for mode in &self.claim.access_modes {
+            if !other.volume.access_modes.contains(mode) {
+                found.push(Rule::Target.permanent(format!(
+                    "pv/{} lacks the access mode {mode} of pvc/{name}",
+                    other.volume.meta.name
+                )));
+            }
         }
-        if let Some(finalizer) = self
-            .claim
-            .meta
-            .finalizers
-            .iter()
-            .find(|finalizer| *finalizer != PROTECTION)
-        {
-            return Err(Rule::Claim.permanent(format!("pvc/{name} has the finalizer {finalizer}")));
+        found
+    }
+
+    /// The fields in which a plain PVC may differ from its manifest, once it has the `other` PV.
+    fn manifest_note(self, other: Self) -> Option<Text> {
+        if !self.is_plain {
+            return None;
         }
-        Ok(())
+
+        let next = other.volume;
+        let mut fields = vec![format!("volumeName to {}", next.meta.name)];
+        if next.class != self.volume.class {
+            fields.push(format!("storageClassName to {:?}", next.class));
+        }
+        if let Some(capacity) = next.capacity_bytes
+            && Some(capacity) < self.claim.requested_bytes
+        {
+            fields.push(format!("storage to {}", quantity(capacity)));
+        }
+        Some(text!(
+            "in the manifest of pvc/{}, change {}, if set: applying an old value can fail, and \
+             forcing it deletes the PVC",
+            self.claim.meta.name,
+            list(&fields)
+        ))
     }
 }
 
 impl<'a> VolumeExchange<'a> {
-    /// Pairs the volumes.
+    /// Pairs the volumes of a cluster that is down.
     ///
     /// # Errors
     /// If they cannot be exchanged.
@@ -88,78 +97,120 @@ impl<'a> VolumeExchange<'a> {
         candidate: &PodName,
         reason: String,
     ) -> Result<Self, Objection> {
-        let requirement =
-            format!("{primary} must get the volumes of {candidate}, because {reason}");
-        let explain = |objection: Objection| objection.requirement(&requirement);
-        let pairs = pair_volumes(situation, primary, candidate).map_err(explain)?;
+        let exchange = Self::paired(situation, primary, candidate, reason)?;
+        match exchange.obstacles(situation).into_iter().next() {
+            Some(objection) => Err(objection),
+            None => Ok(exchange),
+        }
+    }
+
+    /// Pairs the volumes. The caller checks the [`Self::objections`].
+    ///
+    /// # Errors
+    /// If a volume has no counterpart.
+    pub(super) fn paired(
+        situation: &Situation<'a>,
+        primary: &PodName,
+        candidate: &PodName,
+        reason: String,
+    ) -> Result<Self, Objection> {
         let mut exchange = Self {
             reason,
             primary: primary.clone(),
             candidate: candidate.clone(),
-            pairs,
+            pairs: Vec::new(),
             delay: None,
         };
-        exchange.check_fit(situation).map_err(explain)?;
+        exchange.pairs = pair_volumes(situation, primary, candidate)
+            .map_err(|objection| exchange.explain(objection))?;
         exchange.delay =
             exchange.why_unschedulable(situation, candidate, |pair| pair.of_primary.volume);
         Ok(exchange)
     }
 
-    /// Whether the primary can start with the volumes of the candidate.
-    fn check_fit(&self, situation: &Situation<'_>) -> Result<(), Objection> {
-        let set = situation.set_of(self.primary.as_str());
-        for (pair, template) in self.pairs.iter().zip(&set.claim_templates) {
-            self.check_size(situation, pair.of_candidate, template)?;
-            pair.of_primary.check_replaceable_by(pair.of_candidate)?;
-            pair.of_candidate.check_replaceable_by(pair.of_primary)?;
+    fn explain(&self, objection: Objection) -> Objection {
+        objection.requirement(format!(
+            "{} must get the volumes of {}, because {}",
+            self.primary, self.candidate, self.reason
+        ))
+    }
+
+    /// All reasons against the exchange. A failover is refused only if the primary could not start,
+    /// and has [`Self::lasting_notes`] for the rest.
+    pub(super) fn objections(
+        &self,
+        situation: &Situation<'_>,
+        request: &Promote,
+    ) -> Vec<Objection> {
+        let mut found = self.obstacles(situation);
+        if request.failover.is_some() {
+            return found;
+        }
+
+        for pair in &self.pairs {
+            found.extend(capacity::check_template(
+                situation,
+                &self.primary,
+                &self.candidate,
+                pair,
+            ));
+            found.extend(capacity::check_free_space(situation, &self.candidate, pair));
+        }
+        let named = self.claims_with_named_directories();
+        if !named.is_empty() {
+            found.push(Rule::NamedDirectory.permanent(format!(
+                "the provisioner names directories after {}, and an exchange swaps them",
+                list(&named)
+            )));
+        }
+        found
+    }
+
+    /// Why the primary cannot start with the volumes of the candidate.
+    fn obstacles(&self, situation: &Situation<'_>) -> Vec<Objection> {
+        let mut found = Vec::new();
+        for pair in &self.pairs {
+            found.extend(pair.of_primary.check_replaceable_by(pair.of_candidate));
+            found.extend(pair.of_candidate.check_replaceable_by(pair.of_primary));
         }
         if let Some(why) =
             self.why_unschedulable(situation, &self.primary, |pair| pair.of_candidate.volume)
         {
-            return Err(Rule::Target.permanent(format!("{} could not start: {why}", self.primary)));
+            found.push(Rule::Target.permanent(format!("{} could not start: {why}", self.primary)));
         }
-        Ok(())
+        found
+            .into_iter()
+            .map(|objection| self.explain(objection))
+            .collect()
     }
 
-    fn check_size(
-        &self,
-        situation: &Situation<'_>,
-        of_candidate: MemberVolume<'_>,
-        template: &ClaimTemplate,
-    ) -> Result<(), Objection> {
-        let needed = template.size_bytes.unwrap_or_default();
-        let Some(capacity) = of_candidate.volume.capacity_bytes else {
-            return Ok(());
-        };
-        if capacity >= needed {
-            return Ok(());
-        }
+    /// The PVCs that would leave a directory with their name to the other member.
+    fn claims_with_named_directories(&self) -> Vec<String> {
+        self.pairs
+            .iter()
+            .flat_map(|pair| [pair.of_primary, pair.of_candidate])
+            .filter(|side| side.volume.is_named_after(&side.claim.meta.name))
+            .map(|side| format!("pvc/{}", side.claim.meta.name))
+            .collect()
+    }
 
-        // Exact quantities: rounded ones may be equal, and a resize to a rounded size is too small.
-        let size = quantity(needed);
-        let claim = &of_candidate.claim.meta.name;
-        let set = situation.set_of(self.candidate.as_str());
-        let resize = if set.claim_templates.len() > 1 {
-            let template = claim
-                .strip_suffix(&format!("-{}", self.candidate))
-                .unwrap_or(claim);
-            kubectl(
-                "stateful resize {} --size {} --pvc {} -n {}",
-                &[&set.meta.name, &size, &template, situation.namespace()],
-            )
-        } else {
-            kubectl(
-                "stateful resize {} --size {} -n {}",
-                &[&set.meta.name, &size, situation.namespace()],
-            )
-        };
-        let reason = format!(
-            "pvc/{claim} has {}, and the primary asks for {size}",
-            quantity(capacity)
-        );
-        Err(Rule::Target
-            .permanent(reason)
-            .fix(text!("expand it first: {}", resize)))
+    /// Notes on what is different after the exchange.
+    pub(super) fn lasting_notes(&self, situation: &Situation<'_>) -> Vec<Text> {
+        let mut notes = Vec::new();
+        for pair in &self.pairs {
+            notes.extend(capacity::note(situation, &self.primary, pair));
+            notes.extend(pair.of_primary.manifest_note(pair.of_candidate));
+            notes.extend(pair.of_candidate.manifest_note(pair.of_primary));
+        }
+        let named = self.claims_with_named_directories();
+        if !named.is_empty() {
+            notes.push(text!(
+                "do not delete {}: a new PVC of the same name gets the directory of the other \
+                 member",
+                list(&named)
+            ));
+        }
+        notes
     }
 
     /// Why no node could run a member with one side of the volumes.
@@ -171,8 +222,11 @@ impl<'a> VolumeExchange<'a> {
     ) -> Option<String> {
         let set = situation.set_of(member.as_str());
         let mut volumes: Vec<&Volume> = self.pairs.iter().map(side).collect();
+        let exchanged = situation.snapshot.own_claims(set, member);
         for (_, claim) in &set.plain_claims {
-            if let Some((_, volume)) = situation.snapshot.volume_of(set, claim.as_str()) {
+            if exchanged.iter().all(|(_, name)| *name != claim.0)
+                && let Some((_, volume)) = situation.snapshot.volume_of(set, claim.as_str())
+            {
                 volumes.push(volume);
             }
         }
@@ -246,32 +300,40 @@ impl<'a> VolumeExchange<'a> {
                 pair.of_candidate.replaced_by(pair.of_primary)
             }
         };
-        let mut step = rebind_step(Rebinding {
+        rebind_step(Rebinding {
             member: member.clone(),
             source: source.clone(),
             claims: self.pairs.iter().map(claim).collect(),
             fenced,
-        });
-        if !fenced {
-            step.ensures
-                .push(Check::Member(member.clone(), MemberIs::NotFailing));
-            step.ensures
-                .push(Check::Member(member.clone(), MemberIs::Ready));
-        }
-        step
+        })
     }
 
-    /// The step that returns its own volumes to a primary that does not start with the others.
-    pub(super) fn way_back(&self) -> Step {
-        let claim = |pair: &Pair<'_>| ReboundClaim {
-            name: pair.of_primary.claim.meta.name.clone(),
-            ..pair.of_candidate.replaced_by(pair.of_primary)
-        };
+    /// The step that returns its own volumes to a member. The data of the candidate may have been
+    /// promoted, so it is fenced.
+    pub(super) fn give_back(&self, member: &PodName) -> Step {
+        let is_primary = *member == self.primary;
+        let mut claims = Vec::new();
+        for Pair {
+            of_primary,
+            of_candidate,
+            ..
+        } in &self.pairs
+        {
+            let (own, other) = if is_primary {
+                (of_primary, of_candidate)
+            } else {
+                (of_candidate, of_primary)
+            };
+            claims.push(ReboundClaim {
+                name: own.claim.meta.name.clone(),
+                ..other.replaced_by(*own)
+            });
+        }
         rebind_step(Rebinding {
-            member: self.primary.clone(),
-            source: self.primary.clone(),
-            claims: self.pairs.iter().map(claim).collect(),
-            fenced: false,
+            member: member.clone(),
+            source: member.clone(),
+            claims,
+            fenced: !is_primary,
         })
     }
 }
@@ -280,7 +342,7 @@ fn rebind_step(rebinding: Rebinding) -> Step {
     let undo = Undo::NotNeeded {
         why: "another exchange reverts it".to_owned(),
     };
-    Step::idempotent(Effect::Rebind(Box::new(rebinding)), undo, START_TIMEOUT)
+    Step::idempotent(Effect::Rebind(Box::new(rebinding)), undo, REQUEST_TIMEOUT)
 }
 
 /// Whether the volumes of an old primary can become those of a replica in a later run.
@@ -298,13 +360,11 @@ fn pair_volumes<'a>(
     primary: &PodName,
     candidate: &PodName,
 ) -> Result<Vec<Pair<'a>>, Objection> {
-    for kind in [Resource::Claims, Resource::Volumes, Resource::Nodes] {
-        if let Some(gap) = situation.snapshot.gap(kind) {
-            return Err(Rule::NotRead.unknown(gap.to_string()));
-        }
+    if let Some(objection) = access::check_rebinding(situation) {
+        return Err(objection);
     }
     for member in [primary, candidate] {
-        if let Some(objection) = check_data_on_templates(situation, member) {
+        if let Some(objection) = check_data_on_own_claims(situation, member) {
             return Err(objection);
         }
     }
@@ -316,47 +376,55 @@ fn pair_volumes<'a>(
             "{primary} and {candidate} keep their data at different places in their volumes"
         ))
     };
-    if own_set.claim_templates.len() != other_set.claim_templates.len() {
+    let own_volumes = find_volumes(situation, primary)?;
+    let other_volumes = find_volumes(situation, candidate)?;
+    if own_volumes.len() != other_volumes.len() {
         return Err(differ());
     }
 
     let mut pairs = Vec::new();
-    for own in &own_set.claim_templates {
-        let places = data_places(situation, own_set, own).ok_or_else(differ)?;
-        let matching = other_set
-            .claim_templates
-            .iter()
-            .filter(|other| data_places(situation, other_set, other).as_ref() == Some(&places));
+    for own in own_volumes {
+        let places = data_places(situation, own_set, own.name).ok_or_else(differ)?;
+        let matching = other_volumes.iter().filter(|other| {
+            data_places(situation, other_set, other.name).as_ref() == Some(&places)
+        });
         // Volumes that the server does not mount all match, and are told apart by their names.
         let other = matching
             .min_by_key(|other| other.name != own.name)
             .ok_or_else(differ)?;
         pairs.push(Pair {
-            of_primary: find_volume(situation, own, primary)?,
-            of_candidate: find_volume(situation, other, candidate)?,
+            of_primary: own,
+            of_candidate: *other,
         });
     }
     Ok(pairs)
 }
 
-fn find_volume<'a>(
+fn find_volumes<'a>(
     situation: &Situation<'a>,
-    template: &ClaimTemplate,
     member: &PodName,
-) -> Result<MemberVolume<'a>, Objection> {
-    let name = format!("{}-{member}", template.name);
+) -> Result<Vec<MemberVolume<'a>>, Objection> {
     let set = situation.set_of(member.as_str());
-    for (claim, volume) in situation.snapshot.volumes_of(set, member) {
-        if claim.meta.name == name && claim.meta.deleting.is_none() {
-            return Ok(MemberVolume { claim, volume });
+    let mut found = Vec::new();
+    for (name, claim_name) in situation.snapshot.own_claims(set, member) {
+        let Some((claim, volume)) = situation.snapshot.volume_of(set, &claim_name) else {
+            return Err(Rule::Claim.permanent(format!("pvc/{claim_name} has no volume")));
+        };
+        if claim.meta.deleting.is_some() {
+            return Err(Rule::Claim.permanent(format!("pvc/{claim_name} is terminating")));
         }
+        found.push(MemberVolume {
+            name,
+            claim,
+            volume,
+            is_plain: set.has_plain_claim(&claim_name),
+        });
     }
-    Err(Rule::Claim.permanent(format!("pvc/{name} has no volume")))
+    Ok(found)
 }
 
-/// Only the PVCs of templates are exchanged. The others are in a manifest, which may name their
-/// volumes.
-fn check_data_on_templates(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+/// Only the PVCs that belong to one member are exchanged.
+fn check_data_on_own_claims(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let set = situation.set_of(member.as_str());
     let name = situation.container_of(member);
     let server = set
@@ -364,30 +432,27 @@ fn check_data_on_templates(situation: &Situation<'_>, member: &PodName) -> Optio
         .containers
         .iter()
         .find(|container| container.name == name)?;
-    let is_mounted = |template: &ClaimTemplate| {
-        server
-            .mounts
-            .iter()
-            .any(|(volume, _)| *volume == template.name)
-    };
-    let has_template = set.claim_templates.iter().any(is_mounted);
+    let own_claims = situation.snapshot.own_claims(set, member);
+    let is_own = |volume: &str| own_claims.iter().any(|(own, _)| *own == volume);
+    let mounts_own = server.mounts.iter().any(|(volume, _)| is_own(volume));
     let has_data = |path: &String| match &server.data_directory {
         Some(directory) => directory.starts_with(path),
-        None => !has_template,
+        None => !mounts_own,
     };
 
     for (name, claim) in &set.plain_claims {
         if server
             .mounts
             .iter()
-            .any(|(volume, path)| volume == name && has_data(path))
+            .any(|(volume, path)| volume == name && !is_own(volume) && has_data(path))
         {
             return Some(Rule::Claim.permanent(format!(
-                "the data of {member} is on pvc/{claim}, which is from no volumeClaimTemplate"
+                "the data of {member} is on pvc/{claim}, which is shared, or mounted beside a \
+                 volumeClaimTemplate"
             )));
         }
     }
-    if !has_template {
+    if !mounts_own {
         return Some(Rule::Claim.permanent(format!("{member} has no PVC")));
     }
     None
@@ -398,7 +463,7 @@ fn check_data_on_templates(situation: &Situation<'_>, member: &PodName) -> Optio
 fn data_places<'s>(
     situation: &Situation<'_>,
     set: &'s Workload,
-    template: &ClaimTemplate,
+    volume_name: &str,
 ) -> Option<Vec<&'s str>> {
     let name = situation
         .snapshot
@@ -413,7 +478,7 @@ fn data_places<'s>(
 
     let mut places = Vec::new();
     for (volume, path) in &server.mounts {
-        if *volume == template.name {
+        if volume == volume_name {
             places.push(path);
             places.extend(server.sub_paths.get(path));
         }

@@ -18,7 +18,7 @@ pub use self::positions::{Position, Source, positions};
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::Planning;
 use super::promote::checks::check_queried;
-use super::{Promote, Situation};
+use super::{Promote, Situation, access};
 use crate::engine::{AcceptedLoss, EMPTY, Recovery};
 use crate::model::{NodeName, Objection, PodName, Rule, is_at};
 use crate::phrase::{list, text};
@@ -90,10 +90,14 @@ pub(super) fn objections(situation: &Situation<'_>, request: &Promote) -> Vec<Ob
     if let Err(objection) = needed_recovery(situation) {
         return vec![objection];
     }
+    if let Some(objection) = access::check_rebinding(situation) {
+        return vec![objection];
+    }
+
     let positions = &positions(situation);
 
     let mut found = Vec::new();
-    found.extend(check_queried(situation).or_else(|| positions::check_read(situation)));
+    found.extend(check_queried(situation));
     found.extend(check_outside_members(situation));
     for Position { member, .. } in positions
         .iter()

@@ -2,8 +2,9 @@
 
 use crate::engine::answer::one_line;
 use crate::engine::{EMPTY, Recovery};
-use crate::model::{Known, Node, NodeName, Objection, PodName, Resource, Rule, UNREADABLE};
+use crate::model::{Known, Node, NodeName, PodName, UNREADABLE};
 use crate::planner::Situation;
+use crate::planner::access;
 
 /// The position of one member.
 #[derive(Clone, Debug)]
@@ -70,6 +71,10 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
         return Vec::new();
     };
 
+    // Without the volumes, every member would seem to have none.
+    if access::check_rebinding(situation).is_some() {
+        return Vec::new();
+    }
     let is_arbiter = |pod| {
         situation
             .topology
@@ -169,12 +174,4 @@ fn why_unreachable(situation: &Situation<'_>, member: &PodName) -> Option<String
         return None;
     }
     Some("no ready node can use its volumes".to_owned())
-}
-
-/// Without these objects, a member would seem to have no volume.
-pub(super) fn check_read(situation: &Situation<'_>) -> Option<Objection> {
-    let mut kinds = [Resource::Claims, Resource::Volumes, Resource::Nodes].into_iter();
-    kinds
-        .find_map(|kind| situation.snapshot.gap(kind))
-        .map(|gap| Rule::NotRead.unknown(gap.to_string()))
 }

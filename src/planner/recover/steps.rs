@@ -13,7 +13,7 @@ use crate::plan::{
 use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
 use crate::planner::promote::fence::{delete_pod, fence_step, set_fence};
 use crate::planner::promote::volumes::VolumeExchange;
-use crate::planner::{Situation, helper};
+use crate::planner::{Situation, helper, hold};
 
 /// Timeout for a server to start and to form its cluster, after a crash too.
 const START_TIMEOUT: Timeout = Timeout::seconds(600);
@@ -148,7 +148,10 @@ pub(super) fn recover(
     if let Some(exchange) = &exchange
         && absent.contains(&&first.owner)
     {
-        begin.push(exchange.rebind(&first.owner, true));
+        begin.extend([
+            exchange.rebind(&first.owner, true),
+            hold::release(&first.owner),
+        ]);
     }
 
     let mut join = Vec::new();
@@ -342,12 +345,15 @@ fn point_of_no_return(situation: &Situation<'_>, first: &PodName, stopped: &[&Po
             .and_then(|name| situation.node(name))
             .is_some_and(crate::model::Node::is_ready)
     };
-    let fenced = stopped.iter().map(|member| {
-        Check::Member(
-            (*member).clone(),
-            MemberIs::Fenced(situation.bound_volumes(member)),
-        )
-    });
+    let fenced = stopped
+        .iter()
+        .filter(|member| !situation.bound_volumes(member).is_empty())
+        .map(|member| {
+            Check::Member(
+                (*member).clone(),
+                MemberIs::Fenced(situation.bound_volumes(member)),
+            )
+        });
     let gone = stopped
         .iter()
         .filter(is_reachable)
@@ -415,9 +421,10 @@ fn start_steps(
             when: crate::plan::When::UnlessApplied,
             ..delete_pod(situation, pod)
         }));
+        steps.push(exchange.rebind(&name, false));
         steps.push(Step {
             ensures: starts,
-            ..exchange.rebind(&name, false)
+            ..hold::release(&name)
         });
     } else if needs_new_pod(member, start) {
         let unfence = set_fence(&name, &situation.bound_volumes(&name), false);

@@ -301,7 +301,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
 
-    // The hold is urgent, and a pod that does not run is the reason for the rollout.
+    // The rollout hold is urgent, and a pod that does not run is the reason for the rollout.
     let is_repair = pending
         .first()
         .is_some_and(|row| safety::is_repair(situation, restart, row));
@@ -561,7 +561,7 @@ fn switchover(
     let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
     let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
         Ok(found) => found,
-        // The hold ends the rollout of the controller.
+        // The rollout hold ends the rollout of the controller.
         Err(refusal)
             if refusal
                 .objections

@@ -141,7 +141,7 @@ pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec
         .collect()
 }
 
-/// Plans the hold or its end.
+/// Plans the rollout hold or its end.
 pub(super) fn plan(
     situation: &Situation<'_>,
     restart: &Restart,

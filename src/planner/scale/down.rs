@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use super::directories;
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
@@ -146,7 +147,16 @@ pub fn scale_down(
 
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
     let mut found = scale_down_objections(situation, request.to);
-    if !request.delete_pvcs {
+    if request.delete_pvcs {
+        for row in situation.removed(request.to) {
+            for mut objection in directories::check_deletion(situation, &row.pod) {
+                if check_retention_policy(situation).is_none() {
+                    objection = objection.fix("omit --delete-pvcs");
+                }
+                found.push(objection);
+            }
+        }
+    } else {
         found.extend(check_data_kept(situation, request.to));
     }
     if request.to == 0 && !request.to_zero {

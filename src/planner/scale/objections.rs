@@ -560,6 +560,12 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         let objection = Rule::MembersChanging
             .transient(reason)
             .requirement("members are removed one at a time");
+        if situation.has_fenced_pod(&row.pod) {
+            return Some(objection.fix(text!(
+                "it is fenced, and must rejoin first: {} shows how",
+                situation.command("status", "")
+            )));
+        }
         Some(
             match situation
                 .node_of(&row.pod)

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use super::directories;
 use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
 use super::objections::scale_down_objections;
 use crate::analyze::facts::{OrphanedClaim, Rollout};
@@ -95,6 +96,11 @@ pub fn scale_up(
             && fill(situation, &member, &mut addition, &mut plan.notes);
         let mut found = addition.objections.clone();
         found.extend(check_template_role(situation, is_filled));
+        if request.delete_pvcs {
+            found.extend(directories::check_deletion(situation, &pod));
+        } else {
+            found.extend(directories::check_addition(situation, &pod));
+        }
         found.extend(check_orphaned(
             situation,
             &member,

@@ -168,7 +168,7 @@ fn headline(report: &Report) -> (String, Option<String>) {
         (Some(cause), Some(alarm))
             if matches!(
                 cause.code,
-                Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting
+                Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting | Code::WritesDown
             ) =>
         {
             alarm.clone()

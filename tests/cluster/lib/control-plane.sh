@@ -7,7 +7,8 @@ control_plane_start() {
 }
 
 api_start() {
-  local pki=$STATE/pki
+  local pki=$STATE/pki policies=()
+  kubernetes_at_least 1.30 || policies=(--feature-gates=ValidatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true)
   [ -f "$pki/done" ] || certificates
   # A client certificate would be verified again for each request.
   [ -f "$pki/tokens.csv" ] || (umask 077 && echo "$(openssl rand -hex 32),admin,admin,system:masters" >"$pki/tokens.csv")
@@ -33,7 +34,7 @@ api_start() {
     --service-account-key-file="$pki/sa.pub" --service-account-signing-key-file="$pki/sa.key" --service-account-issuer=https://kubernetes.default.svc \
     --service-cluster-ip-range="$SERVICES" --token-auth-file="$pki/tokens.csv" --authorization-mode=Node,RBAC --allow-privileged=true \
     --kubelet-client-certificate="$pki/admin.crt" --kubelet-client-key="$pki/admin.key" --kubelet-preferred-address-types=InternalIP \
-    --enable-priority-and-fairness=false --max-requests-inflight=4000 --max-mutating-requests-inflight=2000
+    --enable-priority-and-fairness=false --max-requests-inflight=4000 --max-mutating-requests-inflight=2000 "${policies[@]}"
   wait_for 180 "the API server to be ready" control-plane/apiserver api /readyz
 }
 
@@ -44,9 +45,11 @@ api() { # PATH
 
 controllers_start() {
   local pki=$STATE/pki
+  local faster=(--node-monitor-grace-period=10s --node-monitor-period=1s --pvclaimbinder-sync-period=2s --kube-api-qps=500 --kube-api-burst=1000 --concurrent-statefulset-syncs=20)
+  [ -z "${KUBECTL_STATEFUL_DEFAULT_PERIODS-}" ] || faster=()
   service control-plane/controller-manager "$BIN/kube-controller-manager" --kubeconfig="$(kubeconfig_path)" --bind-address="$LOOPBACK" --cert-dir="$pki" \
     --service-account-private-key-file="$pki/sa.key" --root-ca-file="$pki/ca.crt" --use-service-account-credentials=true \
-    --leader-elect=false --node-monitor-grace-period=10s --node-monitor-period=1s --pvclaimbinder-sync-period=2s --kube-api-qps=500 --kube-api-burst=1000 --concurrent-statefulset-syncs=20
+    --leader-elect=false "${faster[@]}"
   service control-plane/scheduler "$BIN/kube-scheduler" --kubeconfig="$(kubeconfig_path)" --bind-address="$LOOPBACK" --cert-dir="$pki" \
     --leader-elect=false --kube-api-qps=500 --kube-api-burst=1000
   cat >"$STATE/Corefile" <<Y

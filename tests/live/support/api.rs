@@ -111,7 +111,7 @@ fn get(namespace: &str, object: &str) -> Option<Value> {
     let collection = match kind {
         "node" => "/api/v1/nodes".to_owned(),
         "pv" => "/api/v1/persistentvolumes".to_owned(),
-        "pod" | "service" => format!("/api/v1/namespaces/{namespace}/{kind}s"),
+        "pod" | "resourcequota" | "service" => format!("/api/v1/namespaces/{namespace}/{kind}s"),
         "endpoints" => format!("/api/v1/namespaces/{namespace}/endpoints"),
         "pvc" => format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"),
         "statefulset" => format!("/apis/apps/v1/namespaces/{namespace}/statefulsets"),

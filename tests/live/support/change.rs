@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{
-    CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, log, print_screen, run, spawn,
-    truncate,
+    CommandResult, Namespace, WAIT_TIMEOUT, eventually, log, print_screen, run, spawn, truncate,
 };
 
 /// A running command, and its output so far.
@@ -53,7 +52,8 @@ impl Running {
             namespace.name
         );
         Self::spawn(
-            command("script")
+            namespace
+                .program("script")
                 .args(["-qefc", &line, "/dev/null"])
                 .stdin(Stdio::piped()),
         )
@@ -273,6 +273,12 @@ impl Namespace {
     pub(crate) fn claims(&self) -> Vec<String> {
         let names = self.field("pvc", "{.items[*].metadata.name}");
         names.split_whitespace().map(str::to_owned).collect()
+    }
+
+    /// Reads fields of the PVCs, except those that only keep a fenced or retained volume bound.
+    #[track_caller]
+    pub(crate) fn field_of_used_claims(&self, template: &str) -> String {
+        self.field("pvc?labelSelector=!kubectl-stateful.io/keeps", template)
     }
 
     /// Waits until a change is refused with these messages. Without `--yes`, it cannot start

@@ -6,14 +6,15 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use super::api::until_field;
+use super::holds::remove_finalizers;
 use super::{READY, field, run};
 
 /// The label of all objects of a test run; its value is the process ID.
 const RUN_LABEL: &str = "kubectl-stateful-live";
 
 /// The cluster-scoped kinds that tests create.
-const CLUSTER_SCOPED_KINDS: &str =
-    "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
+const CLUSTER_SCOPED_KINDS: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,\
+    storageclasses,validatingadmissionpolicybindings,validatingadmissionpolicies";
 
 fn name() -> String {
     std::env::var("KUBECTL_STATEFUL_CLUSTER").unwrap_or_else(|_| "stateful".to_owned())
@@ -313,6 +314,10 @@ fn sweep() {
     .ok();
     for (object, run_id) in all.lines().filter_map(|line| line.split_once(' ')) {
         if !Path::new("/proc").join(run_id).exists() {
+            // A held pod would keep its namespace for ever.
+            if let Some(namespace) = object.strip_prefix("Namespace/") {
+                remove_finalizers(namespace);
+            }
             run(
                 "kubectl",
                 &["delete", object, "--wait=false", "--ignore-not-found"],

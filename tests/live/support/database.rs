@@ -7,11 +7,11 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
-    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, command, eventually,
-    find_split_brain, finding, log, print_screen, proves, rows, run, short, spawn, workload,
+    BackgroundLoops, CommandResult, Namespace, Node, Running, codes, eventually, find_split_brain,
+    finding, log, print_screen, proves, rows, run, short, spawn, suggestion, workload,
 };
 use crate::failover::{freeze, thaw};
 
@@ -172,10 +172,20 @@ impl Database {
         let member = format!("pod/{}", self.pod(ordinal));
         let [node, image] = ["{.spec.nodeName}", "{.spec.containers[0].image}"]
             .map(|path| self.namespace.field(&member, path));
-        let placement = format!(r#"--overrides={{"spec":{{"nodeName":"{node}"}}}}"#);
-        self.kubectl(&format!(
-            "run client --image={image} {placement} --command -- sleep infinity"
-        ));
+        let pod = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": "client", "labels": {"run": "client"}},
+            "spec": {
+                "nodeName": node,
+                "containers": [{
+                    "name": "client",
+                    "image": image,
+                    "command": ["sleep", "infinity"],
+                }],
+            },
+        });
+        self.namespace.apply(&pod.to_string());
     }
 
     /// Starts a new client beside a member. Only its writes are checked from now on.
@@ -288,7 +298,7 @@ impl Database {
         mut is_due: impl FnMut(&str) -> bool,
     ) -> String {
         eventually("a run that starts", || {
-            let mut plugin = command("kubectl-stateful");
+            let mut plugin = self.namespace.program("kubectl-stateful");
             plugin
                 .args(self.expand(line).split(' '))
                 .args(["--yes", "-n", &self.namespace.name]);
@@ -356,9 +366,7 @@ impl Database {
             );
             assert!(!codes(&report).contains(&"pvc-lost"), "{}", short(&report));
             // Until the failed primary is stopped, a failover starts again.
-            let is_outdated = finding(&report, "unfinished-run")["next"]
-                .as_str()
-                .is_some_and(|next| next.contains("undo"));
+            let is_outdated = suggestion(finding(&report, "unfinished-run")).contains(" undo ");
             if is_outdated {
                 self.run("undo SET");
             }
@@ -547,6 +555,10 @@ impl Database {
             set, client, read, ..
         } = self.engine;
         let primary = self.wait_for_primary();
+        assert!(
+            !self.namespace.has_held_pods(),
+            "{after}: a pod is still held"
+        );
         let selector = "{.spec.selector['statefulset.kubernetes.io/pod-name']}";
         if self.has_write_service {
             assert_eq!(

@@ -5,8 +5,10 @@ mod background;
 mod cases;
 mod change;
 mod cluster;
+mod conditions;
 mod database;
 mod faulty_client;
+mod holds;
 mod proxy;
 mod read_set;
 mod report;
@@ -20,7 +22,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(crate) use api::{field, volume_state};
 pub(crate) use background::{BackgroundLoops, find_split_brain};
@@ -29,10 +31,11 @@ pub(crate) use change::Running;
 pub(crate) use cluster::{
     ClusterObject, Node, enable_snapshots, load_image, load_supplied_image, network_volumes,
 };
+pub(crate) use conditions::TEAM_LABEL;
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
-pub(crate) use read_set::with_read_set;
+pub(crate) use read_set::{with_plain_primary, with_read_set};
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};
 pub(crate) use switchovers::in_turns;
 pub(crate) use volume_watch::VolumeWatch;
@@ -66,6 +69,8 @@ pub(crate) struct Namespace {
     pub(crate) name: String,
     /// The kubeconfig of the program, if it does not run as the administrator.
     kubeconfig: OnceLock<PathBuf>,
+    conditions: Vec<conditions::Condition>,
+    label_policy: Option<conditions::Policy>,
 }
 
 /// The result of a command.
@@ -228,18 +233,22 @@ pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, Str
 }
 
 impl Namespace {
-    /// Locks the cluster, and creates a namespace.
+    /// Locks the cluster, and creates a namespace with the conditions of a company's cluster.
     pub(crate) fn new(test: &str) -> Self {
         cluster::lock();
         LazyLock::force(&START);
         let name = format!("live-{test}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
-        Self {
+        let mut namespace = Self {
             probe_timeout: None,
             name,
             kubeconfig: OnceLock::new(),
-        }
+            conditions: conditions::of(test),
+            label_policy: None,
+        };
+        namespace.impose_conditions();
+        namespace
     }
 
     /// Runs kubectl in the namespace.
@@ -251,24 +260,35 @@ impl Namespace {
         run("kubectl", &arguments)
     }
 
-    /// Applies a manifest.
+    /// Applies a manifest, made to comply with the conditions of the namespace.
     #[track_caller]
     pub(crate) fn apply(&self, manifest: &str) {
+        self.apply_objects(&self.compliant_objects(manifest));
+    }
+
+    #[track_caller]
+    fn apply_objects(&self, objects: &[Value]) {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        self.kubectl_with_input(&["apply", "-f", "-"], &list.to_string())
+            .ok();
+    }
+
+    fn kubectl_with_input(&self, arguments: &[&str], input: &str) -> CommandResult {
         let write = |child: &mut Child| {
             child
                 .stdin
                 .take()
                 .expect("stdin")
-                .write_all(manifest.as_bytes())
+                .write_all(input.as_bytes())
                 .expect("write");
         };
         CommandResult::of(
             command("kubectl")
-                .args(["-n", &self.name, "apply", "-f", "-"])
+                .args(["-n", &self.name])
+                .args(arguments)
                 .stdin(Stdio::piped()),
             write,
         )
-        .ok();
     }
 
     /// Applies a workload, and waits until this number of members is ready. A report would need the
@@ -480,6 +500,7 @@ impl Drop for Namespace {
         if std::thread::panicking() {
             return;
         }
+        drop(self.label_policy.take());
         // Servers and clients would otherwise use CPU time during their whole grace period.
         self.kubectl(&[
             "delete",

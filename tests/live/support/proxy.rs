@@ -101,8 +101,9 @@ impl Proxy {
             "apiVersion: v1\nkind: Config\n\
              current-context: a\ncontexts: [{{name: a, context: {{cluster: a, user: a}}}}]\n\
              clusters: [{{name: a, cluster: {{server: \"http://127.0.0.1:{}\"}}}}]\n\
-             users: [{{name: a, user: {{}}}}]\n",
-            self.port
+             users: [{{name: a, user: {{as: {}}}}}]\n",
+            self.port,
+            super::roles::OPERATOR
         )
     }
 
@@ -171,6 +172,11 @@ impl Request {
 
     fn changes(&self) -> bool {
         let line = self.head.lines().next().unwrap_or_default();
+        // A deletion has its options in the body.
+        let body = String::from_utf8_lossy(&self.body);
+        if line.contains("dryRun=All") || body.contains(r#""dryRun":["All"]"#) {
+            return false;
+        }
         upgrades(&self.head) || !line.starts_with("GET ") && !line.contains("/selfsubject")
     }
 

@@ -1,4 +1,4 @@
-//! Checks every state of volumes and pods during a migration: the data must never be at risk.
+//! Checks every state of volumes and pods during a run: the data must never be at risk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -109,7 +109,10 @@ impl State {
             let claim = text(object, "/spec/claimRef/name");
             let is_members = text(object, "/spec/claimRef/namespace") == namespace
                 && !claim.starts_with("kubectl-stateful-");
-            if is_members && text(object, "/status/phase") == "Bound" {
+            // A PV that has just been reserved for another PVC still has its old phase.
+            let is_bound = text(object, "/status/phase") == "Bound"
+                && !text(object, "/spec/claimRef/uid").is_empty();
+            if is_members && is_bound {
                 self.data.insert(claim.to_owned(), name.clone());
             }
             if is_gone {
@@ -191,10 +194,20 @@ impl State {
                     "{name} with the data of {claim} is {phase}, and will be deleted"
                 ));
             }
+            if phase == "Released" {
+                return Some(format!(
+                    "{name} with the data of {claim} is Released, and looks unused"
+                ));
+            }
         }
         let mut all = self
             .writers
             .iter()
+            // The placeholder of a rebuild is idle while a helper pod fills its volumes.
+            .filter(|(pod, _)| {
+                pod.strip_suffix("-target")
+                    .is_none_or(|helper| !self.writers.contains_key(helper))
+            })
             .flat_map(|(pod, volumes)| volumes.iter().map(move |volume| (volume, pod)));
         let mut seen = BTreeMap::new();
         all.find_map(|(volume, pod)| {
@@ -204,8 +217,9 @@ impl State {
     }
 }
 
-/// Finds the first state in which data was at risk: its PV was deleted, will be deleted, or can be
-/// bound to any PVC; or two running pods can write to it. Sorts the changes by resource version.
+/// Finds the first state in which data was at risk: its PV was deleted, will be deleted, is
+/// `Released`, or can be bound to any PVC; or two running pods can write to it. Sorts the changes
+/// by resource version.
 fn broken(namespace: &str, mut events: Vec<Value>) -> Option<String> {
     let version = |event: &Value| {
         text(&event["object"], "/metadata/resourceVersion")
@@ -231,7 +245,7 @@ fn data_at_risk_is_detected() {
                 "kind": "PersistentVolume",
                 "metadata": {"name": name, "resourceVersion": version.to_string()},
                 "spec": {
-                    "claimRef": {"namespace": "shop", "name": claim},
+                    "claimRef": {"namespace": "shop", "name": claim, "uid": claim},
                     "persistentVolumeReclaimPolicy": policy,
                 },
                 "status": {"phase": phase},
@@ -258,7 +272,7 @@ fn data_at_risk_is_detected() {
         copy.clone(),
         copies.clone(),
         pod(5, "copies", "kubectl-stateful-data-db-2", "terminated"),
-        volume(6, "old", "data-db-2", "Released", "Retain"),
+        volume(6, "old", "kubectl-stateful-kept", "Available", "Retain"),
         volume(7, "new", "data-db-2", "Bound", "Retain"),
         pod(8, "db-2", "data-db-2", "running"),
         volume(9, "new", "data-db-2", "Bound", "Delete"),
@@ -280,6 +294,13 @@ fn data_at_risk_is_detected() {
         ),
         (vec![bound, kept.clone(), free], "can be bound to any PVC"),
         (vec![kept.clone(), gone], "was deleted"),
+        (
+            vec![
+                kept.clone(),
+                volume(3, "old", "data-db-2", "Released", "Retain"),
+            ],
+            "looks unused",
+        ),
         (
             vec![
                 kept,

@@ -94,8 +94,8 @@ fn real_findings() -> Vec<Value> {
             .iter()
             .flat_map(|case| findings_of(&std::fs::read_to_string(case).unwrap())),
     );
-    // Snapshots contain no runs.
-    for scene in ["interrupted", "fenced"] {
+    // Snapshots contain no runs and no permissions.
+    for scene in ["interrupted", "fenced", "namespace-owner", "writes-down"] {
         findings.extend(
             scenes::named(scene).status("db")["findings"]
                 .as_array()

@@ -40,6 +40,14 @@ volume-failed:
   objects: {PersistentVolume/pv-0: {status: {phase: Failed, message: could not be recycled}}}
 volume-of-another-pvc:
   objects: {PersistentVolume/pv-2: {spec: {claimRef: {name: data-db-3}}}}
+volume-location-shared:
+  objects:
+    PersistentVolume/pv-0: &one-directory {spec: {local: null, nodeAffinity: null, nfs: {server: nas, path: /shop/data-db-2}}}
+    PersistentVolume/pv-2: *one-directory
+volume-directory-exchanged:
+  objects:
+    PersistentVolumeClaim/data-db-0: {metadata: {annotations: {kubectl-stateful.io/data-since: "2026-12-27T10:17:09Z"}}}
+    PersistentVolume/pv-0: {spec: {local: {path: /shop/data-db-2}}}
 volume-node-cordoned:
   objects: {Node/node-2: {spec: {unschedulable: true}}}
 node-out-of-service:

@@ -16,6 +16,7 @@ pub(super) fn named(name: &str) -> Scene {
         "dead-node" => dead_node(),
         "full-volume" => full_volume(),
         "interrupted" => interrupted(),
+        "writes-down" => crate::pause::killed_in_pause(),
         "stuck-rollout" => stuck_rollout(),
         "fenced" => fenced(),
         "two-statefulsets" => crate::databases::two_sets(),
@@ -23,6 +24,7 @@ pub(super) fn named(name: &str) -> Scene {
             crate::routes::without_write_service(crate::databases::two_sets())
         }
         "etcd" => etcd(),
+        "namespace-owner" => crate::namespace_owner::with_undeclared_roles(),
         "hooks" => hooks(),
         _ => panic!("there is no scene {name}"),
     }

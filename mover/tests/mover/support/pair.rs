@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::request::{Extent, PassKind, ReceiveRequest, SendRequest, VERSION};
+use kubectl_stateful_mover::request::{
+    Extent, PassKind, ReceiveRequest, SendRequest, TakeOwnership, VERSION,
+};
 use tempfile::TempDir;
 
 /// Another user. The build directory may not be accessible to it, so it has its own copy of the
@@ -31,6 +33,7 @@ pub(crate) struct Pair {
     pub(crate) index: PathBuf,
     /// The user that runs both movers, if not the user of the test.
     pub(crate) user: Option<User>,
+    pub(crate) take_ownership: TakeOwnership,
     pub(crate) bytes_per_second: Option<u64>,
     /// Two seconds are enough for the writes of a test.
     pub(crate) write_seconds: u32,
@@ -135,6 +138,7 @@ impl Pair {
             target,
             index,
             user: None,
+            take_ownership: TakeOwnership::MountPoints,
             bytes_per_second: None,
             write_seconds: 2,
         }
@@ -149,6 +153,7 @@ impl Pair {
             listen: Some(SocketAddr::from(([127, 0, 0, 1], 0))),
             sender: Some([127, 0, 0, 1].into()),
             wait_seconds: 20,
+            take_ownership: self.take_ownership,
         }
     }
 

@@ -176,7 +176,7 @@ fn find_last_copy(
     topology: &Topology,
     volume: &Volume,
 ) -> Option<Finding> {
-    let member = retained_member(context, volume).filter(|_| volume.phase == "Released")?;
+    let member = retained_member(context, volume).filter(|_| volume.is_unused())?;
     let current = context
         .ordinal_of(&member)
         .and_then(|one| one.claims.first()?.volume)

@@ -206,9 +206,6 @@ fn released_volume<'a>(context: &SetContext<'a>, ordinal: u32) -> Option<&'a Vol
             let volumes = context
                 .index
                 .volumes_of(context.namespace(), &format!("{}-{pod}", template.name));
-            volumes
-                .iter()
-                .copied()
-                .find(|volume| volume.phase == "Released")
+            volumes.iter().copied().find(|volume| volume.is_unused())
         })
 }

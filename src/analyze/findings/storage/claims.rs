@@ -59,7 +59,8 @@ fn check_claim(
         let is_half_exchanged =
             holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
         findings.extend(
-            (!ordinal.is_fenced() && !is_half_exchanged).then(|| lost_finding(ordinal, pvc, claim)),
+            (!ordinal.has_fenced_volumes() && !is_half_exchanged)
+                .then(|| lost_finding(ordinal, pvc, claim)),
         );
     } else if claim.phase == "Pending" {
         findings.extend(check_pending(context, pvc, claim));

@@ -8,7 +8,7 @@ use crate::analyze::findings::workload::nodes;
 use crate::analyze::names;
 use crate::model::{
     Change, Claim, Code, Command, Finding, Node, PodName, RETAINED_LABEL, Request, Resource,
-    RetainedData, Severity, Subject, Verb, Volume, parse_ordinal, retained_for,
+    RetainedData, Severity, Subject, Verb, Volume, retained_for,
 };
 use crate::phrase;
 
@@ -54,7 +54,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         .index
         .retained_volumes(context.namespace())
         .iter()
-        .filter(|volume| volume.phase == "Released" && volume.reclaim_policy != "Delete")
+        .filter(|volume| volume.is_unused() && volume.reclaim_policy != "Delete")
     {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else {
             continue;
@@ -78,10 +78,10 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its
-/// PVC ends with the ordinal.
+/// PVC gives the ordinal.
 pub(crate) fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
-    let (_, ordinal) = volume.claim.as_ref()?.name.as_str().rsplit_once('-')?;
-    let pod = context.workload.pod_name(parse_ordinal(ordinal)?);
+    let set = context.workload;
+    let pod = set.pod_name(set.ordinal_of_claim(volume.claim.as_ref()?.name.as_str())?);
     (*volume.meta.labels.get(RETAINED_LABEL)?
         == retained_for(&context.workload.meta.namespace, &pod))
     .then_some(pod)
@@ -204,14 +204,19 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         .index
         .volumes_of(context.namespace(), pvc.name.as_str())
     {
-        if volume.phase != "Released"
+        if !volume.is_unused()
             || current == Some(&volume.name())
             || retained_member(context, volume).is_some()
         {
             continue;
         }
         let size = size_clause(volume);
-        let predicate = format!("is Released{size}");
+        let state = if volume.keeper.is_some() {
+            "unused"
+        } else {
+            "Released"
+        };
+        let predicate = format!("is {state}{size}");
         let evidence = "it has the data of an earlier PVC of that name";
         let is_bound = pvc.claim.is_some_and(|claim| claim.phase == "Bound");
         // A member that starts empty resyncs from the others; a single member cannot.

@@ -48,6 +48,11 @@ fn not_owned_finding(
         .filter(is_missing)
         .collect();
     match foreign.meta.controller() {
+        Some(_) if foreign.is_fenced() => finding(
+            Severity::Critical,
+            "is a fenced former primary of a deleted StatefulSet",
+        )
+        .why("a new pod with its PVCs could start as a second primary"),
         None if context.workload.meta.deleting.is_some() => {
             finding(Severity::Warning, "is orphaned")
                 .evidence("its StatefulSet is being deleted")

@@ -23,6 +23,12 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     for ordinal in &context.ordinals {
         let Some(pod) = ordinal.pod else { continue };
         findings.extend(match &ordinal.state {
+            PodState::Terminating if pod.is_fenced() => Some(Finding::new(
+                Severity::Warning,
+                Code::PodStuckTerminating,
+                &ordinal.name,
+                "stays terminating on purpose",
+            )),
             PodState::Terminating => check_stuck_terminating(context, ordinal, pod)
                 .or_else(|| check_slow_stop(context, pod)),
             PodState::Ready => check_restart_loop(context, engine, ordinal, pod),

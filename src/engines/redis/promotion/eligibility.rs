@@ -273,14 +273,13 @@ pub(super) fn check_role_saved<'m>(
         few(&without),
         agree(without.len(), "has no configuration file on a PVC")
     );
-    Some(
-        Rule::RoleUndeclared
-            .permanent(reason)
-            .requirement(
-                "a new pod must keep the role of its member: with the old roles, writes are lost",
-            )
-            .fix("start the server with a configuration file on its volume"),
-    )
+    let objection = Rule::RoleUndeclared.permanent(reason).requirement(
+        "a new pod must keep the role of its member: with the old roles, writes are lost",
+    );
+    if workload.claim_templates.is_empty() && workload.plain_claims.is_empty() {
+        return Some(objection);
+    }
+    Some(objection.fix("start the server with a configuration file on its volume"))
 }
 
 /// Whether a file of a container is on a volume with a PVC.
@@ -303,12 +302,7 @@ pub(in crate::engines::redis) fn is_on_pvc(
     };
     let containing = mounts.iter().filter(|(_, path)| contains_file(path));
     let closest = containing.max_by_key(|(_, path)| path.len());
-    closest.is_some_and(|(volume, _)| {
-        workload
-            .claim_templates
-            .iter()
-            .any(|template| template.name == *volume)
-    })
+    closest.is_some_and(|(volume, _)| workload.has_claim_for(volume))
 }
 
 /// Returns the notes of the plan.

@@ -15,11 +15,12 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::owners::take_ownership;
 use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
 use super::{FinalCopy, Migration};
 use crate::cluster::{ClusterError, ExecRequest, Stopwatch};
 use crate::execute::SendError;
-use crate::execute::effects::network_policies;
+use crate::execute::effects::{network_policies, statefulset};
 use crate::model::{Answer, Measure, PodName, Probe};
 use crate::phrase::{bytes, list, text};
 use crate::plan::RelocatedClaim;
@@ -186,7 +187,7 @@ impl VolumeCopy<'_> {
             }
         }
 
-        Ok(self.migration.record_final_copy(started).await?)
+        Ok(FinalCopy { started })
     }
 
     fn extent(&self) -> Extent {
@@ -325,9 +326,12 @@ impl VolumeCopy<'_> {
         match self.run_mover_pair(relocated, session).await {
             Err(SessionError::Mover(FaultKind::Connection, why)) => {
                 let Migration {
-                    cluster, workload, ..
+                    cluster,
+                    workload,
+                    run,
+                    ..
                 } = self.migration;
-                let hint = network_policies::hint_for_copy_pods(cluster, &workload.namespace).await;
+                let hint = network_policies::hint_for_copy_pods(cluster, workload, run).await;
                 Err(SessionError::Mover(FaultKind::Connection, why + &hint))
             }
             outcome => outcome,
@@ -352,6 +356,9 @@ impl VolumeCopy<'_> {
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let (sender, address) =
             tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
+        let set = statefulset::read(self.migration.cluster, self.migration.workload)
+            .await
+            .map_err(SessionError::Cluster)?;
 
         let receive = ReceiveRequest {
             version: VERSION.to_owned(),
@@ -361,6 +368,7 @@ impl VolumeCopy<'_> {
             listen: None,
             sender: Some(sender),
             wait_seconds: SENDER_SECONDS,
+            take_ownership: take_ownership(&set),
         };
         let (port_sender, port) = oneshot::channel();
         let mut port_sender = Some(port_sender);
@@ -420,14 +428,14 @@ impl VolumeCopy<'_> {
 
         tokio::pin!(receiving, sending);
         tokio::select! {
-            sent = &mut sending => {
-                let outcome = sent?;
+            of_sender = &mut sending => {
+                let outcome = of_sender?;
                 receiving.await?;
                 Ok(outcome)
             }
             received = &mut receiving => {
-                let sent = tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await;
-                match (received, sent) {
+                let of_sender = tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await;
+                match (received, of_sender) {
                     (Ok(()), Ok(outcome)) => outcome,
                     (Err(_), Ok(Err(failed))) | (Err(failed), _) => Err(failed),
                     (Ok(()), Err(_)) => Err(SessionError::Lost(

@@ -3,6 +3,7 @@
 
 mod copy;
 mod nodes;
+mod owners;
 mod pods;
 mod prepare;
 mod retained;
@@ -14,18 +15,19 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::StageProgress;
+use super::binding::Bindings;
+use super::hold::Hold;
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::model::{HELPER_LABEL, RetainedData, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 pub(in crate::execute) use copy::VolumeCopy;
-use pods::Side;
+pub(in crate::execute) use nodes::toleration;
+pub(in crate::execute) use owners::sub_path_note;
+pub(in crate::execute) use pods::Side;
 pub(in crate::execute) use retained::delete_volume;
 use swap::Direction;
 pub(in crate::execute) use swap::FinalCopy;
-pub(super) use volumes::{
-    BIND_COMPLETED, BOUND_BY_CONTROLLER, RETRY_ANNOTATION, replacement_claim,
-};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
@@ -96,68 +98,68 @@ impl Migration<'_> {
         &self,
         stage: Stage,
     ) -> Result<StageProgress, ClusterError> {
-        let relocation = self.relocation;
-        if self.is_undo() {
-            // Before every stage: another user may have deleted a PVC while the undo was
-            // interrupted.
-            complete!(self.rebind_claims(Direction::ToOld));
+        // Another user may have deleted a PVC while the run was interrupted.
+        if matches!(
+            stage,
+            Stage::AllowReturn | Stage::Discard | Stage::Unprotect
+        ) {
+            complete!(self.restore_claims(Direction::ToOld));
+        } else if matches!(stage, Stage::AwaitMember | Stage::Finalize) {
+            complete!(self.restore_claims(Direction::ToNew));
         }
 
         match stage {
             Stage::Protect => self.protect().await?,
-            Stage::Unprotect => self.unprotect().await?,
-            Stage::Prepare => {
-                complete!(self.prepare());
-                self.validate_swap().await?;
+            Stage::Unprotect => {
+                self.unprotect().await?;
+                complete!(self.keep_retained());
             }
-            Stage::Copy | Stage::Finish => complete!(self.prepare()),
+            Stage::Prepare | Stage::Copy => complete!(self.prepare()),
             Stage::Discard => complete!(self.discard()),
             Stage::Cordon => self.cordon_source().await?,
             Stage::AllowReturn => complete!(self.allow_return()),
-            Stage::BlockNode => {
-                // The copy may have taken days, and this is the last step before the eviction.
+            Stage::Finish => {
+                complete!(self.delete_lost_copy_claims());
                 complete!(self.prepare());
-                self.validate_swap().await?;
-                if relocation.gated
-                    && self.inherited_gate().await?.is_none()
-                    && let Some(why) = self.ensure_copy_pod(Side::Gate).await?
-                {
-                    return Ok(StageProgress::Waiting(why.into()));
-                }
-                self.set_relocation_taint(&relocation.source, true, RequestMode::Apply)
-                    .await?;
-            }
-            Stage::UnblockNode => {
-                self.open_gate().await?;
-                for node in [&relocation.source, &relocation.target] {
-                    self.set_relocation_taint(node, false, RequestMode::Apply)
-                        .await?;
-                }
             }
             Stage::Reserve => complete!(self.reserve()),
+            Stage::Unreserve => {
+                self.set_relocation_taint(&self.relocation.target, false, RequestMode::Apply)
+                    .await?;
+            }
             Stage::Swap => {
                 complete!(self.commit_copy());
                 complete!(self.rebind_claims(Direction::ToNew));
-                if let Some(gate) = self.inherited_gate().await? {
-                    self.force_delete_pod(&gate).await?;
-                }
-                self.open_gate().await?;
+                // Only now: the reader may be all that keeps a terminating PVC.
+                self.force_delete_copy_pod(Side::Reader).await?;
+                self.start_member().await?;
                 complete!(self.admit_member());
             }
-            Stage::SwapBack => {}
-            Stage::AwaitMember => {
-                // Another user may have deleted a PVC while the run was interrupted.
-                complete!(self.rebind_claims(Direction::ToNew));
-                self.retain_old_volumes(RetainedData::Unique).await?;
-            }
+            Stage::SwapBack => complete!(self.rebind_claims(Direction::ToOld)),
+            Stage::AwaitMember => self.retain_old_volumes(RetainedData::Unique).await?,
             Stage::Finalize => {
-                complete!(self.rebind_claims(Direction::ToNew));
                 self.retain_old_volumes(self.old_data()).await?;
+                complete!(self.keep_retained());
                 self.finalize().await?;
                 self.keep_cordon().await?;
             }
         }
         Ok(StageProgress::Done)
+    }
+
+    fn hold(&self) -> Hold<'_> {
+        Hold {
+            cluster: self.cluster,
+            plan: self.plan,
+            member: &self.relocation.member,
+        }
+    }
+
+    fn bindings(&self) -> Bindings<'_> {
+        Bindings {
+            cluster: self.cluster,
+            workload: self.workload,
+        }
     }
 
     /// What the old volumes have once the member is in sync on the new ones.
@@ -172,26 +174,6 @@ impl Migration<'_> {
             RetainedData::Unique
         } else {
             RetainedData::Superseded
-        }
-    }
-
-    /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former
-    /// primary, so it stays until the member has new volumes.
-    async fn inherited_gate(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
-        if !self.relocation.empty {
-            return Ok(None);
-        }
-        let gate = self.pods().find(&Side::Gate.pod(self.relocation)).await?;
-        Ok(gate
-            .filter(|pod| pod.label(HELPER_LABEL).is_some() && !self.owns(pod) && pod.is_running()))
-    }
-
-    /// Deletes the pod that keeps the member unscheduled.
-    async fn open_gate(&self) -> Result<(), ClusterError> {
-        if self.relocation.gated {
-            self.force_delete_copy_pod(Side::Gate).await
-        } else {
-            Ok(())
         }
     }
 

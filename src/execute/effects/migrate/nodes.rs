@@ -1,4 +1,4 @@
-//! Keeps the member off its old node, and other pods off its new one.
+//! Cordons the old node of the member, and keeps other pods off its new one.
 //!
 //! The writer pod holds the member's capacity on the target node, but it must end before the member
 //! starts. A pod that waits for capacity would be scheduled in between, so the target node is
@@ -7,7 +7,7 @@
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
-use super::{Migration, RETRY_ANNOTATION};
+use super::Migration;
 use crate::cluster::{ClusterError, RequestMode, Stored};
 use crate::execute::effects::nodes::set_taint;
 use crate::execute::effects::{StageProgress, elements, statefulset};
@@ -22,11 +22,8 @@ const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
 /// return of its member.
 const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
 
-/// Part of the scheduler's message about a PVC that is not bound.
-const UNBOUND_CLAIMS: &str = "unbound immediate PersistentVolumeClaims";
-
 /// The toleration of a migration's taint.
-pub(super) fn toleration(key: &str) -> Value {
+pub(in crate::execute) fn toleration(key: &str) -> Value {
     json!({"key": key, "operator": "Exists", "effect": "NoSchedule"})
 }
 
@@ -164,7 +161,7 @@ impl Migration<'_> {
     pub(super) async fn admit_member(&self) -> Result<StageProgress, ClusterError> {
         let member = &self.relocation.member;
         let target = &self.relocation.target;
-        let Some(pod) = self.member_pod().await? else {
+        let Some(pod) = self.member_pod().await?.filter(|pod| !pod.is_terminating()) else {
             return Ok(StageProgress::Waiting(text!("{member} is not created yet")));
         };
         if pod.node().is_some() {
@@ -193,29 +190,12 @@ impl Migration<'_> {
         } else {
             pod.scheduling_failure()
         };
-        if failure.is_some_and(|why| why.contains(UNBOUND_CLAIMS)) {
-            self.retry_scheduling().await?;
-        }
+
         let why = failure.map(|why| format!(" ({why})")).unwrap_or_default();
         Ok(StageProgress::Waiting(text!(
             "{member} is not scheduled on {} yet{why}",
             target.node.name
         )))
-    }
-
-    /// Makes the scheduler look at the PVCs again, which are bound by now. It may have missed that,
-    /// and then waits for their next change, or for five minutes:
-    /// <https://github.com/kubernetes/kubernetes/issues/93552>. [`Self::rebind_claims`] removes the
-    /// annotation.
-    async fn retry_scheduling(&self) -> Result<(), ClusterError> {
-        for relocated in &self.relocation.claims {
-            if let Some(claim) = self.claims().find(&relocated.claim.name).await? {
-                self.claims()
-                    .annotate(&claim, json!({RETRY_ANNOTATION: "true"}))
-                    .await?;
-            }
-        }
-        Ok(())
     }
 
     /// Adds tolerations to the member's pod, and returns whether any was missing.

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Migration;
 use super::copy::stop_movers_script;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
-use crate::cluster::{ClusterError, Pv, Stored};
-use crate::execute::effects::{StageProgress, statefulset};
+use crate::cluster::{ClusterError, Pv, RequestMode, Stored};
+use crate::execute::effects::{StageProgress, labels, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{few, text};
 use crate::plan::RelocatedClaim;
@@ -51,22 +51,24 @@ impl Migration<'_> {
     /// protected from deletion and have only data of this run.
     pub(super) async fn prepare(&self) -> Result<StageProgress, ClusterError> {
         let mut awaited = None;
-        let mut terminating = None;
+        let mut unmountable = None;
         let mut old_claims = Vec::new();
         for relocated in &self.relocation.claims {
             let old = self.old_claim(relocated).await?;
-            if terminating.is_none() && old.is_terminating() {
-                terminating = Some(&relocated.claim.name);
+            if old.is_terminating() {
+                unmountable = Some((&relocated.claim.name, "terminating"));
+            } else if old.phase() == "Lost" && !self.relocation.empty {
+                unmountable = Some((&relocated.claim.name, "Lost"));
             }
             let pending = self.ensure_copy_claim(relocated, &old).await?;
             awaited = awaited.or(pending);
             old_claims.push(old);
         }
-        if let Some(name) = terminating
+        if let Some((name, state)) = unmountable
             && !self.is_running(Side::Reader).await?
         {
             return Err(ClusterError::Conflict(format!(
-                "pvc/{name} is terminating: no pod can mount it"
+                "pvc/{name} is {state}: no pod can mount it"
             )));
         }
 
@@ -92,12 +94,16 @@ impl Migration<'_> {
         Ok(StageProgress::Done)
     }
 
-    async fn create_copy_pod(&self, side: Side) -> Result<(), ClusterError> {
+    /// The manifest with which a copy pod is created. It changes nothing.
+    pub(in crate::execute) async fn copy_pod_manifest(
+        &self,
+        side: Side,
+    ) -> Result<Value, ClusterError> {
         let set = statefulset::read(self.cluster, self.workload).await?;
         let member = self.member_pod().await?;
         let relabelling = match side {
             Side::Reader => self.relabelling(member.as_ref()).await,
-            Side::Writer | Side::Gate => Relabelling::Harmless,
+            Side::Writer => Relabelling::Harmless,
         };
         let blueprint = Blueprint {
             set: set.json(),
@@ -108,23 +114,30 @@ impl Migration<'_> {
         };
 
         let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
-        match self.pods().create(&manifest).await {
+        let labels = labels::of_pods(self.cluster, self.workload, self.run).await?;
+        manifest["metadata"]["labels"] = json!(labels);
+
+        // Only the API server can tell whether a `LimitRange` admits small requests.
+        let dry_run = self.pods().with_mode(RequestMode::DryRun);
+        match dry_run.create(&manifest).await {
             Err(error) if is_below_limit_range(&error.to_string()) => {
                 manifest["spec"]["containers"][0]["resources"] = blueprint
                     .member_resources()
                     .map_err(ClusterError::Malformed)?;
-                self.pods().create(&manifest).await?
             }
-            created => created?,
-        };
-        Ok(())
+            Err(error) if error.is_outcome_unknown() => return Err(error),
+            // The caller gets any other refusal when it sends the manifest.
+            Ok(_) | Err(_) => {}
+        }
+        Ok(manifest)
     }
 
     /// Creates one of the copy pods, unless it exists. Returns why it does not run yet.
     pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
-            self.create_copy_pod(side).await?;
+            let manifest = self.copy_pod_manifest(side).await?;
+            self.pods().create(&manifest).await?;
             return Ok(Some(format!("{name} is starting")));
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
@@ -186,7 +199,12 @@ impl Migration<'_> {
         }
     }
 
-    async fn run_in(&self, pod: PodName, argv: Vec<String>, timeout: Duration) -> Answer {
+    pub(super) async fn run_in(
+        &self,
+        pod: PodName,
+        argv: Vec<String>,
+        timeout: Duration,
+    ) -> Answer {
         let probe = Probe {
             id: "migration",
             container: self.relocation.container.clone(),
@@ -322,10 +340,6 @@ impl Migration<'_> {
         let Some(pod) = self.copy_pod(side).await? else {
             return Ok(());
         };
-        self.force_delete_pod(&pod).await
-    }
-
-    pub(super) async fn force_delete_pod(&self, pod: &Stored<Pod>) -> Result<(), ClusterError> {
         self.pods()
             .delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0}))
             .await

@@ -8,14 +8,17 @@ use serde_json::{Value, json};
 use super::Migration;
 use super::pods::Side;
 use super::volumes::{
-    BOUND_BY_CONTROLLER, CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, STATIC_ANNOTATION,
-    deleted_error, has_provisioner, replacement_claim,
+    CLAIM_ANNOTATION, COPIED_ANNOTATION, STATIC_ANNOTATION, deleted_error, has_provisioner,
 };
 use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode};
+use crate::execute::effects::binding::{
+    BOUND_BY_CONTROLLER, Bindings, is_kept, member_claim, reservation,
+};
+use crate::execute::effects::replacement::{SELECTED_NODE, replacement_claim};
 use crate::execute::effects::{StageProgress, fence};
 use crate::model::{
     FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL,
-    SWAPPED_LABEL, retained_for,
+    SWAPPED_LABEL, keeper_name, retained_for,
 };
 use crate::phrase::text;
 use crate::plan::{ObjectRef, RelocatedClaim};
@@ -72,28 +75,62 @@ impl Migration<'_> {
             if self.is_in_use(relocated, &volume).await? {
                 self.patch_volume(&volume, without_marks(&relocated.policy))
                     .await?;
-            } else if volume.is_reserved() || fence::is_fenced(&volume) {
-                // It still belongs to the member, whose PVC is terminating or Lost.
+            } else if self.still_belongs_to_member(relocated, &volume) {
                 self.patch_volume(&volume, without_marks("Retain")).await?;
             } else {
-                self.retain(&volume, RetainedData::Unique).await?;
+                self.retain(&volume, &relocated.claim.name, RetainedData::Unique)
+                    .await?;
             }
         }
         Ok(())
     }
 
+    /// Whether the member gets an old volume again once its PVC is recreated, or its fence is
+    /// lifted.
+    fn still_belongs_to_member(&self, relocated: &RelocatedClaim, volume: &Pv) -> bool {
+        if fence::is_fenced(volume) {
+            return self.relocation.is_absent;
+        }
+        volume.is_reserved() && volume.claim_name() == relocated.claim.name
+    }
+
     /// Keeps a PV that the member no longer uses, until `cleanup`. It no longer belongs to this
     /// run.
-    pub(super) async fn retain(&self, volume: &Pv, data: RetainedData) -> Result<(), ClusterError> {
-        let mut patch = self.retained_labels(data);
-        patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
-        patch["metadata"]["labels"][SWAPPED_LABEL] = Value::Null;
-        patch["metadata"]["labels"][FENCE_LABEL] = Value::Null;
-        patch["spec"] = json!({"persistentVolumeReclaimPolicy": "Retain"});
-        if volume.is_reserved() {
-            patch["spec"]["claimRef"] = json!({"uid": "released"});
+    pub(super) async fn retain(
+        &self,
+        volume: &Pv,
+        claim: &str,
+        data: RetainedData,
+    ) -> Result<(), ClusterError> {
+        let mut patch = if is_kept(volume) || !self.bindings().is_in_namespace(volume) {
+            json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+        } else {
+            reservation(&keeper_name(claim, volume.name()))
+        };
+        patch["metadata"]["labels"] = self.retained_labels(data)["metadata"]["labels"].take();
+        for label in [HELPER_LABEL, SWAPPED_LABEL, FENCE_LABEL] {
+            patch["metadata"]["labels"][label] = Value::Null;
         }
         self.patch_volume(volume, patch).await
+    }
+
+    /// Binds the retained volumes of the member to their keepers.
+    pub(super) async fn keep_retained(&self) -> Result<StageProgress, ClusterError> {
+        let member = retained_for(&self.workload.namespace, &self.relocation.member);
+        for volume in self
+            .volumes()
+            .list_labelled(RETAINED_LABEL, &member)
+            .await?
+        {
+            if is_kept(&volume)
+                && volume.is_reserved()
+                && self.bindings().is_in_namespace(&volume)
+                && let Some(claim) = self.claims().find(member_claim(&volume)).await?
+            {
+                complete!(self.bindings().keep(&volume, &claim));
+            }
+        }
+        Ok(StageProgress::Done)
     }
 
     /// Labels a new volume so that an undo does not delete the files that it had before the run.
@@ -118,7 +155,7 @@ impl Migration<'_> {
     pub(super) async fn retain_old_volumes(&self, data: RetainedData) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
             if let Some(old) = self.old_volume(relocated).await? {
-                self.retain(&old, data).await?;
+                self.retain(&old, &relocated.claim.name, data).await?;
             }
         }
         Ok(())
@@ -205,11 +242,14 @@ impl Migration<'_> {
                 (Some(policy), _) if !has_copy => {
                     self.return_static_volume(&volume, policy).await?;
                 }
-                (_, Some(data)) => self.retain(&volume, data).await?,
+                (_, Some(data)) => self.retain(&volume, &relocated.claim.name, data).await?,
                 (None, None) if is_target_ready && volume.phase() != "Failed" => {
                     return self.delete_copy(&volume).await;
                 }
-                (_, None) => self.retain(&volume, RetainedData::Copy).await?,
+                (_, None) => {
+                    self.retain(&volume, &relocated.claim.name, RetainedData::Copy)
+                        .await?;
+                }
             }
         }
         Ok(StageProgress::Done)
@@ -308,7 +348,7 @@ impl Migration<'_> {
 }
 
 /// Sets the reclaim policy of a PV, if it has not changed since it was read.
-pub(super) async fn set_reclaim_policy(
+async fn set_reclaim_policy(
     cluster: &Cluster,
     volume: &Pv,
     policy: &str,
@@ -330,18 +370,17 @@ pub(super) async fn set_reclaim_policy(
 /// # Errors
 /// If the volume is in use, or another PV refers to the same data.
 pub(in crate::execute) async fn delete_volume(
-    cluster: &Cluster,
+    bindings: Bindings<'_>,
     ObjectRef { name, uid }: &ObjectRef,
     orphaned: bool,
 ) -> Result<(), ClusterError> {
-    let volumes = cluster.cluster_scoped::<PersistentVolume>();
-    let Some(volume) = volumes.find_same(name, uid).await? else {
+    let cluster = bindings.cluster;
+    let volumes = bindings.volumes();
+    let Some(mut volume) = volumes.find_same(name, uid).await? else {
         return Ok(());
     };
-    if volume.phase() != "Released" {
-        return Err(ClusterError::Conflict(format!(
-            "pv/{name} is no longer Released"
-        )));
+    if !is_kept(&volume) && volume.phase() != "Released" {
+        return Err(ClusterError::Conflict(format!("pv/{name} is in use again")));
     }
     if let Some(other) = volume_with_same_data(cluster, &volume).await? {
         return Err(ClusterError::Conflict(format!(
@@ -350,9 +389,15 @@ pub(in crate::execute) async fn delete_volume(
         )));
     }
 
+    // A provisioner erases only a PV that is `Released`, which one without a keeper never becomes.
+    if volume.is_reserved() {
+        let patch = json!({"spec": {"claimRef": {"uid": "released"}}});
+        volume = volumes.patch_unchanged(&volume, patch).await?;
+    }
     if has_provisioner(&volume) {
         set_reclaim_policy(cluster, &volume, "Delete").await?;
     }
+    bindings.delete_keepers(&volume, None).await?;
     if orphaned || !has_provisioner(&volume) {
         volumes.delete(name, uid.as_str()).await
     } else {
@@ -376,6 +421,7 @@ fn storage_identity(volume: &Pv) -> (&str, Option<&VolumeNodeAffinity>) {
     let locations = [
         spec.local.as_ref().map(|local| &local.path),
         spec.host_path.as_ref().map(|host| &host.path),
+        spec.nfs.as_ref().map(|nfs| &nfs.path),
         spec.csi.as_ref().map(|csi| &csi.volume_handle),
     ];
     let location = locations

@@ -5,9 +5,11 @@ use serde_json::{Value, json};
 
 use super::Migration;
 use crate::cluster::{ClusterError, Pv, Pvc};
-use crate::execute::effects::pick;
+use crate::execute::effects::binding::{BOUND_BY_CONTROLLER, reservation};
+use crate::execute::effects::labels::label_claim;
 use crate::execute::effects::recreate::set_class;
-use crate::model::{FENCE_LABEL, HELPER_LABEL, PROVISIONED_BY};
+use crate::execute::effects::replacement::{PROVISIONER, SELECTED_NODE, replacement_claim};
+use crate::model::{HELPER_LABEL, PROVISIONED_BY};
 use crate::phrase::{bytes, quantity, text};
 use crate::plan::RelocatedClaim;
 
@@ -19,48 +21,6 @@ pub(super) const COPIED_ANNOTATION: &str = "kubectl-stateful.io/copied";
 
 /// The annotation of a new PV that existed before the run, with its own reclaim policy.
 pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-policy";
-
-/// The fields of a PVC that its replacement gets.
-const CLAIM_FIELDS: &[&str] = &[
-    "accessModes",
-    "resources",
-    "selector",
-    "storageClassName",
-    "volumeMode",
-    "volumeAttributesClassName",
-];
-
-/// The annotation of a PVC that is bound, or was bound before.
-pub(in crate::execute::effects) const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
-
-/// The annotation of a PV that lets its controller clear the reference to the PVC.
-pub(in crate::execute::effects) const BOUND_BY_CONTROLLER: &str =
-    "pv.kubernetes.io/bound-by-controller";
-
-/// Changes a PVC, so that controllers look at it again. The volume controller otherwise notices a
-/// change of its PV only after 15 s.
-pub(in crate::execute::effects) const RETRY_ANNOTATION: &str = "kubectl-stateful.io/retry-binding";
-
-/// The annotation of a PVC with the node that was selected for its volume.
-pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
-
-/// The annotation of a PVC with its provisioner.
-const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
-
-/// Annotations of a PVC about its binding. With the first one, a new PVC would have the phase
-/// `Lost` immediately.
-const BINDING_ANNOTATIONS: &[&str] = &[
-    BIND_COMPLETED,
-    crate::model::DATA_SINCE_ANNOTATION,
-    crate::model::POSITION_ANNOTATION,
-    BOUND_BY_CONTROLLER,
-    FENCE_LABEL,
-    RETRY_ANNOTATION,
-    SELECTED_NODE,
-    PROVISIONER,
-    "volume.beta.kubernetes.io/storage-provisioner",
-    "volume.kubernetes.io/storage-resizer",
-];
 
 impl Migration<'_> {
     /// Changes a PV, if it has not changed since it was read.
@@ -127,12 +87,7 @@ impl Migration<'_> {
             return Ok(provisioning_status(&found));
         }
 
-        // Provisioners and admission policies may depend on the labels and annotations.
-        let mut claim = new_claim(relocated, old, None);
-        claim["metadata"]["name"] = json!(relocated.copy_claim_name());
-        claim["metadata"]["labels"][HELPER_LABEL] = json!(self.run);
-        claim["spec"]["resources"] =
-            json!({"requests": {"storage": quantity(relocated.new_bytes())}});
+        let mut claim = self.copy_claim_manifest(relocated, old).await?;
         if let Some(volume) = self.new_volume(relocated).await? {
             self.bind_to_claim(&volume, &relocated.copy_claim_name())
                 .await?;
@@ -140,6 +95,22 @@ impl Migration<'_> {
         }
         self.claims().create(&claim).await?;
         Ok(None)
+    }
+
+    /// The manifest of the PVC that provisions a new volume. `old` is the member's PVC.
+    pub(in crate::execute) async fn copy_claim_manifest(
+        &self,
+        relocated: &RelocatedClaim,
+        old: &Pvc,
+    ) -> Result<Value, ClusterError> {
+        // Provisioners and admission policies may depend on the labels and annotations.
+        let mut claim = new_claim(relocated, old, None);
+        claim["metadata"]["name"] = json!(relocated.copy_claim_name());
+        claim["metadata"]["labels"][HELPER_LABEL] = json!(self.run);
+        claim["spec"]["resources"] =
+            json!({"requests": {"storage": quantity(relocated.new_bytes())}});
+        label_claim(self.cluster, self.workload, &mut claim).await?;
+        Ok(claim)
     }
 
     /// Protects the new volume from deletion, records on it which PVC it is for, and returns it.
@@ -248,7 +219,7 @@ impl Migration<'_> {
         {
             return Ok(());
         }
-        self.patch_volume(volume, self.reservation(claim)).await
+        self.patch_volume(volume, reservation(claim)).await
     }
 
     /// Ends the reservation of a PV, so that no new PVC gets its data. It becomes `Released`.
@@ -268,47 +239,6 @@ impl Migration<'_> {
         };
         let refers_to_claim = volume.claim_uid() == claim.uid();
         Ok(!claim.is_terminating() && refers_to_claim && volume.phase() == "Bound")
-    }
-
-    /// Copies labels and annotations of the old PVC to one that the StatefulSet controller created.
-    pub(super) async fn copy_claim_metadata(
-        &self,
-        claim: &Pvc,
-        desired: &Pvc,
-    ) -> Result<(), ClusterError> {
-        let labels = &desired.metadata.labels;
-        let annotations = &desired.metadata.annotations;
-        let has_labels = labels
-            .iter()
-            .flatten()
-            .all(|(key, value)| claim.label(key) == Some(value));
-        let has_annotations = annotations
-            .iter()
-            .flatten()
-            .all(|(key, value)| claim.annotation(key) == Some(value));
-        if has_labels && has_annotations {
-            return Ok(());
-        }
-
-        let patch = json!({"metadata": {"labels": labels, "annotations": annotations}});
-        self.claims().patch_unchanged(claim, patch).await.map(drop)
-    }
-
-    /// The patch that reserves a PV for the next PVC of a name.
-    pub(super) fn reservation(&self, claim: &str) -> Value {
-        json!({
-            "metadata": {"annotations": {BOUND_BY_CONTROLLER: null}},
-            "spec": {
-                "claimRef": {
-                    "apiVersion": "v1",
-                    "kind": "PersistentVolumeClaim",
-                    "namespace": self.workload.namespace,
-                    "name": claim,
-                    "uid": null,
-                    "resourceVersion": null,
-                },
-            },
-        })
     }
 }
 
@@ -353,32 +283,6 @@ pub(super) fn saved_claim(volume: &Pv) -> Pvc {
     manifest.and_then(Pvc::decode).unwrap_or_default()
 }
 
-/// The manifest of a new PVC: that of the old one, without its binding. The StatefulSet controller
-/// adds the owner references.
-pub(in crate::execute::effects) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> Value {
-    let mut annotations = old.metadata.annotations.clone().unwrap_or_default();
-    annotations.retain(|key, _| {
-        !BINDING_ANNOTATIONS.contains(&key.as_str())
-            && key != "kubectl.kubernetes.io/last-applied-configuration"
-    });
-
-    let mut spec = pick(&old.json()["spec"], CLAIM_FIELDS);
-    if let Some(name) = volume {
-        spec.insert("volumeName".to_owned(), json!(name));
-    }
-
-    json!({
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {
-            "name": old.name(),
-            "labels": old.metadata.labels.clone().unwrap_or_default(),
-            "annotations": annotations,
-        },
-        "spec": spec,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -393,53 +297,5 @@ mod tests {
         ] {
             assert_eq!(quantity(bytes), message);
         }
-    }
-
-    #[test]
-    fn the_new_pvc_has_everything_but_the_binding() {
-        let old = json!({
-            "metadata": {
-                "name": "data-db-2",
-                "uid": "u",
-                "labels": {"app": "db"},
-                "finalizers": ["kubernetes.io/pvc-protection"],
-                "ownerReferences": [{"kind": "StatefulSet"}],
-                "annotations": {
-                    "pv.kubernetes.io/bind-completed": "yes",
-                    "pv.kubernetes.io/bound-by-controller": "yes",
-                    "volume.kubernetes.io/selected-node": "n1",
-                    "volume.kubernetes.io/storage-provisioner": "p",
-                    "team": "payments",
-                },
-            },
-            "spec": {
-                "accessModes": ["ReadWriteOnce"],
-                "resources": {"requests": {"storage": "1Gi"}},
-                "storageClassName": "local-path",
-                "volumeMode": "Filesystem",
-                "volumeName": "pv-1",
-                "selector": {"matchLabels": {"role": "db"}},
-            },
-        });
-        assert_eq!(
-            replacement_claim(&Pvc::decode(old).unwrap(), Some("pv-2")),
-            json!({
-                "apiVersion": "v1",
-                "kind": "PersistentVolumeClaim",
-                "metadata": {
-                    "name": "data-db-2",
-                    "labels": {"app": "db"},
-                    "annotations": {"team": "payments"},
-                },
-                "spec": {
-                    "accessModes": ["ReadWriteOnce"],
-                    "resources": {"requests": {"storage": "1Gi"}},
-                    "storageClassName": "local-path",
-                    "volumeMode": "Filesystem",
-                    "volumeName": "pv-2",
-                    "selector": {"matchLabels": {"role": "db"}},
-                },
-            })
-        );
     }
 }

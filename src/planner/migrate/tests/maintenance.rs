@@ -69,21 +69,21 @@ fn describe_undo(step: &Step) -> Vec<String> {
 #[test]
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let plan = plan_migration(cluster(|_| ()));
-    let all: Vec<_> = "Protect Prepare Copy disable Cordon BlockNode evict Finish Reserve Swap \
-                       UnblockNode AwaitMember enable Finalize"
+    let all: Vec<_> = "Protect Prepare Copy disable Cordon hold evict Finish Reserve Swap \
+                       AwaitMember enable Finalize"
         .split(' ')
         .collect();
     assert_eq!(stages(&plan), all);
     let pause = plan.downtime().unwrap();
     assert_eq!(
         (*pause.start(), *pause.end()),
-        (6, 11),
+        (6, 10),
         "it rejoins before its pod is ready"
     );
     let is_member = ["db-2 has rejoined the cluster"];
-    assert_eq!(describe_checks(&plan.step(11).unwrap().ensures), is_member);
+    assert_eq!(describe_checks(&plan.step(10).unwrap().ensures), is_member);
     assert_eq!(
-        describe_checks(&plan.step(12).unwrap().ensures),
+        describe_checks(&plan.step(11).unwrap().ensures),
         [
             "allocation of replicas is enabled",
             "cluster health is green",

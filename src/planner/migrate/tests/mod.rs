@@ -109,8 +109,7 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
     let plan = plan_migration(&cluster(|_| ()), "db-2", &Migrate::default()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> =
-        "Protect Prepare Copy Cordon BlockNode evict Finish Reserve Swap UnblockNode AwaitMember \
-         Finalize"
+        "Protect Prepare Copy Cordon hold evict Finish Reserve Swap AwaitMember Finalize"
             .split(' ')
             .collect();
     assert_eq!(stages(&plan), all);
@@ -139,7 +138,7 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
         "it may write there from now on, ready or not"
     );
     assert_eq!(
-        ensured(10),
+        ensured(9),
         [
             "db-2 is ready on node-4",
             "3 pods are ready",
@@ -204,14 +203,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 21] = [
-        ("finalizer", |cluster| {
-            cluster
-                .claim(2)
-                .meta
-                .finalizers
-                .push("example.com/backup".to_owned());
-        }),
+    let cases: [(&str, Change); 19] = [
         ("unsupported", |cluster| {
             cluster.claim(2).volume_mode = "Block".to_owned();
         }),
@@ -238,13 +230,6 @@ fn each_reason_to_refuse_has_its_code() {
             let mut stale = mk_volume("pv-stale", "data-db-2", "node-1");
             stale.claim.as_mut().unwrap().uid = "".into();
             cluster.snapshot.volumes.push(stale);
-        }),
-        ("fence", |cluster| {
-            let every = Toleration {
-                operator: "Exists".to_owned(),
-                ..Toleration::default()
-            };
-            cluster.set().template.scheduling.tolerations = vec![every];
         }),
         ("rollout", |cluster| {
             cluster.set().update = UpdateStrategy::RollingUpdate {
@@ -513,4 +498,16 @@ fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_prima
             Verdict::broken("db-0 is the primary now: db-2 would start as a second primary")
         );
     }
+}
+
+#[test]
+fn the_volumes_of_a_member_that_tolerates_all_taints_are_copied() {
+    let tolerant = cluster(|cluster| {
+        let every = Toleration {
+            operator: "Exists".to_owned(),
+            ..Toleration::default()
+        };
+        cluster.set().template.scheduling.tolerations = vec![every];
+    });
+    assert!(plan_migration(&tolerant, "db-2", &Migrate::default()).is_ok());
 }

@@ -322,6 +322,17 @@ fn each_reason_to_refuse_is_named() {
 }
 
 #[test]
+fn a_pod_that_has_ended_does_not_use_the_volume() {
+    let after_backup = cluster(|cluster| {
+        let mut backup = mk_pod("backup", 0, "node-3");
+        backup.claims = vec![("data".to_owned(), "data-db-2".into())];
+        "Succeeded".clone_into(&mut backup.phase);
+        cluster.snapshot.pods.push(backup);
+    });
+    assert_eq!(refusal_reasons(&after_backup, &Migrate::default()), [""; 0]);
+}
+
+#[test]
 fn attachments_do_not_matter_if_all_volumes_are_copied() {
     let blind = cluster(|cluster| {
         cluster.gap(Resource::Attachments, "forbidden");

@@ -4,10 +4,8 @@
 use super::reattach::{network, objection_messages};
 use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
-use crate::model::{Allow, Known, Overrides, PodName, Role, Rule, Verdict};
-use crate::plan::{
-    Check, Effect, Goal, JournalEntry, JournalEvent, MemberIs, Plan, Run, RunId, VolumeIs,
-};
+use crate::model::{Allow, HOLD_FINALIZER, Known, Overrides, PodName, Role, Rule, Verdict, WayOut};
+use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, VolumeIs};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
@@ -54,15 +52,7 @@ fn refusal_reasons(cluster: &TestCluster, member: &str) -> Vec<String> {
 fn a_replica_starts_empty_on_another_node() {
     let plan = plan_migration(&cluster(|_| ()));
     let all = [
-        "Protect",
-        "Prepare",
-        "Cordon",
-        "BlockNode",
-        "evict",
-        "Reserve",
-        "Swap",
-        "UnblockNode",
-        "wait",
+        "Protect", "Prepare", "Cordon", "hold", "evict", "Reserve", "Swap", "wait", "wait",
         "Finalize",
     ];
     assert_eq!(stages(&plan), all);
@@ -70,7 +60,7 @@ fn a_replica_starts_empty_on_another_node() {
     let pause = plan.downtime().unwrap();
     assert_eq!(
         (all[*pause.start()], all[*pause.end()]),
-        ("evict", "Swap"),
+        ("evict", "wait"),
         "it is down for these"
     );
     assert!(
@@ -78,7 +68,7 @@ fn a_replica_starts_empty_on_another_node() {
         "every step can be undone"
     );
     let until: Vec<String> = plan
-        .step(6)
+        .step(7)
         .unwrap()
         .ensures
         .iter()
@@ -209,7 +199,8 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
         stages(&back),
         [
             "SwapBack",
-            "UnblockNode",
+            "Unreserve",
+            "release",
             "AllowReturn",
             "Discard",
             "Unprotect"
@@ -243,12 +234,6 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
         )
     };
     assert_eq!(kept(&cluster), Verdict::Holds);
-    let Check::Unless { exception, .. } = &back.step(0).unwrap().requires[2] else {
-        panic!("{needs:?}")
-    };
-    let Check::Member(_, MemberIs::Evicted { node, .. }) = &**exception else {
-        panic!("{needs:?}")
-    };
     let replicating = |cluster: &TestCluster| {
         judge(
             &back.step(0).unwrap().requires[2..3],
@@ -271,9 +256,8 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
         "an empty master would overwrite the old volume"
     );
     cluster.member(2).role = Known::Unknown("no answer".to_owned());
-    cluster.snapshot.pods[2].node = Some(node.clone());
     assert_ne!(replicating(&cluster), Verdict::Holds);
-    cluster.snapshot.pods[2].node = None;
+    cluster.snapshot.pods[2].meta.finalizers = vec![HOLD_FINALIZER.to_owned()];
     assert_eq!(
         replicating(&cluster),
         Verdict::Holds,
@@ -398,4 +382,39 @@ fn the_old_volume_of_a_member_that_was_down_may_be_a_primary() {
         cluster.not_ready(2);
         cluster.member(2).role = Known::Unknown("no answer".to_owned());
     })));
+}
+
+#[test]
+fn an_interruption_neither_leaves_the_member_held_nor_waits_for_its_resync() {
+    let plan = plan_migration(&cluster(|_| ()));
+    let way_out_at = |stage: &str| {
+        let step = stages(&plan)
+            .iter()
+            .position(|name| *name == stage)
+            .unwrap();
+        let entries = (0..step)
+            .map(|step| JournalEvent::Done { step })
+            .chain([JournalEvent::Began { step }])
+            .map(|event| JournalEntry {
+                at: plan.made_at,
+                author: String::new(),
+                event,
+            })
+            .collect();
+        let run = Run {
+            plan: plan.clone(),
+            entries,
+        };
+        assert_eq!(run.paused_writes(), None);
+        run.way_out()
+    };
+    assert_eq!(way_out_at("Prepare"), None);
+    assert_eq!(way_out_at("evict"), Some(WayOut::Undo));
+    assert_eq!(way_out_at("Reserve"), Some(WayOut::Undo));
+    assert_eq!(way_out_at("Swap"), Some(WayOut::Resume));
+    assert_eq!(way_out_at("wait"), None);
+    assert!(
+        plan.step(6).unwrap().ensures.is_empty(),
+        "the swap waits for no server"
+    );
 }

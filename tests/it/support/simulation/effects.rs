@@ -1,7 +1,7 @@
 //! Effects, with the same conditions as in `execute/live.rs` and `cluster`.
 
 use kubectl_stateful::execute::SendError;
-use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT};
+use kubectl_stateful::model::OUT_OF_SERVICE_TAINT;
 use kubectl_stateful::plan::{
     Effect, HelperPod, ObjectRef, Operation, Plan, Relocation, RequiredReads, Stage,
 };
@@ -134,6 +134,9 @@ impl World {
             } => {
                 require(self.has_claim(&volumes[0].claim), "the PVC was recreated")?;
                 self.set_fence(uid(&volumes[0].volume), *fenced);
+                if !fenced {
+                    self.release(number(&volumes[0].claim.name));
+                }
             }
             Effect::OutOfService {
                 node,
@@ -153,6 +156,11 @@ impl World {
             Effect::RunHelperPod(helper) => self.run_helper_pod(plan, helper)?,
             Effect::DeleteHelperPod { .. } => (self.helper, self.mounted_claim) = (None, None),
             Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation, process)?,
+            Effect::Hold { member } => match self.pods.get_mut(&number(member.as_str())) {
+                Some(pod) if pod.is_held || !pod.is_terminating => pod.is_held = true,
+                Some(_) | None => retry("the member has no new pod yet")?,
+            },
+            Effect::Release { member, .. } => self.release(number(member.as_str())),
             Effect::Wait { .. } => {}
             Effect::Rebind(_) | Effect::Poolers { .. } => {
                 unreachable!("only the live tests exchange volumes, and have poolers")
@@ -165,6 +173,12 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn release(&mut self, member: u32) {
+        if let Some(pod) = self.pods.get_mut(&member) {
+            pod.is_held = false;
+        }
     }
 
     fn node(&mut self, object_ref: &ObjectRef) -> &mut Node {
@@ -255,7 +269,10 @@ impl World {
         );
         let has_old_claim = self.has_claim(&relocation.claims[0].claim);
         let (node, target) = (
-            self.pods.get(&member).and_then(|pod| pod.node),
+            self.pods
+                .get(&member)
+                .filter(|pod| !pod.has_ended)
+                .and_then(|pod| pod.node),
             number(&relocation.target.node.name),
         );
         let is_swapped = self
@@ -278,13 +295,8 @@ impl World {
                 self.volume(new)?.data = data;
                 process.final_copy_done = stage == Stage::Finish;
             }
-            Stage::BlockNode | Stage::UnblockNode => {
-                self.taint(
-                    source,
-                    &format!("{RELOCATION_TAINT}one"),
-                    stage == Stage::BlockNode,
-                );
-            }
+            // No other pods compete for a node here.
+            Stage::Unreserve => {}
             Stage::Cordon if self.node(source).is_cordoned => {}
             Stage::Cordon => {
                 (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true));
@@ -318,6 +330,10 @@ impl World {
                     self.volume(new)?.swapped = Some((process.plan.id.to_string(), pod));
                 }
                 self.rebind(member, new, |_| has_old_claim)?;
+                self.release(member);
+                if self.pods.get(&member).is_some_and(|pod| pod.is_terminating) {
+                    retry("the member is not created yet")?;
+                }
             }
             Stage::SwapBack => {
                 if let Some((_, uid @ None)) =
@@ -409,6 +425,16 @@ impl World {
     }
 
     fn rebind(&mut self, key: u32, volume: u32, may_delete: impl Fn(&Claim) -> bool) -> Sent {
+        // The replacement removes the protection that only a held pod keeps.
+        if self
+            .claims
+            .get(&key)
+            .is_some_and(|claim| claim.is_terminating)
+            && self.pods.get(&key).is_some_and(|pod| pod.has_ended)
+        {
+            self.volume(volume)?.claim = (key, None);
+            self.claims.remove(&key);
+        }
         match self.claims.get(&key).cloned() {
             _ if self.uses(key, volume) => return Ok(()),
             None => {

@@ -13,7 +13,7 @@ use kubectl_stateful::model::{
 use kubectl_stateful::plan::RequiredReads;
 
 use super::world::{self, Routing, World};
-use kubectl_stateful::model::{FENCE_LABEL, FENCED_UID};
+use kubectl_stateful::model::{FENCE_LABEL, HOLD_FINALIZER, keeper_name};
 
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
@@ -201,6 +201,8 @@ impl World {
         meta.labels
             .extend(pod.role_label.clone().map(|role| ("role".into(), role)));
         meta.deleting = EARLIER.filter(|_| pod.is_terminating);
+        meta.finalizers
+            .extend(pod.is_held.then(|| HOLD_FINALIZER.to_owned()));
         meta.owners = vec![OwnerReference {
             api_version: "apps/v1".to_owned(),
             kind: "StatefulSet".to_owned(),
@@ -224,7 +226,9 @@ impl World {
                 .node
                 .filter(|_| self.shows_database)
                 .map(|node| format!("node-{node}").into()),
-            phase: if pod.node.is_some() {
+            phase: if pod.has_ended {
+                "Succeeded"
+            } else if pod.node.is_some() {
                 "Running"
             } else {
                 "Pending"
@@ -294,11 +298,10 @@ impl World {
                 .map(|retains| (FENCE_LABEL.into(), policy(retains))),
         );
         let name = format!("data-db-{}", volume.claim.0);
-        let uid = match volume.claim.1 {
-            Some(world::FENCED) => FENCED_UID.to_owned(),
-            uid => format!("uid-{}", uid.unwrap_or(0)),
-        };
+        let uid = format!("uid-{}", volume.claim.1.unwrap_or(0));
+        let is_kept = volume.claim.1 == Some(world::FENCED);
         Volume {
+            keeper: is_kept.then(|| keeper_name(&name, &meta.name).into()),
             meta,
             phase: if self.is_released(volume) {
                 "Released"

@@ -24,6 +24,8 @@ pub(super) struct Pod {
     pub(super) uid: u32,
     pub(super) node: Option<u32>,
     pub(super) is_terminating: bool,
+    pub(super) is_held: bool,
+    pub(super) has_ended: bool,
     pub(super) role_label: Option<String>,
     pub(super) server: Option<Server>,
 }
@@ -245,7 +247,12 @@ impl World {
             || pod.is_terminating && !is_down
         {
             self.shut_down(member);
-            self.pods.remove(&member);
+            let pod = self.pod(member);
+            pod.is_terminating = true;
+            pod.has_ended = true;
+            if !pod.is_held {
+                self.pods.remove(&member);
+            }
         } else if member >= self.replicas {
             self.pod(member).is_terminating = true;
         } else if !self.claims.contains_key(&member) {
@@ -344,6 +351,7 @@ impl World {
                 "fence",
             ),
             (self.mounted_claim.is_some(), "helper pod"),
+            (self.pods.values().any(|pod| pod.is_held), "hold"),
             (self.claims.len() > self.pods.len(), "orphaned PVC"),
             (
                 self.volumes

@@ -10,7 +10,6 @@ use crate::execute::effects::pod_template::{
     self, COMMON_FIELDS, SCHEDULING_FIELDS, security_context,
 };
 use crate::execute::effects::{elements, pick};
-use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
 use crate::wire::parse_bytes;
 
@@ -40,14 +39,11 @@ const READER_MEMORY: u64 = 64 << 20;
 
 /// A side of the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
+pub(in crate::execute) enum Side {
     /// Reads the old volumes, on the node of the member.
     Reader,
     /// Writes the new volumes, and reserves capacity for the member on the target node.
     Writer,
-    /// Keeps the member off all nodes: the scheduler also respects the anti-affinity of running
-    /// pods.
-    Gate,
 }
 
 impl Side {
@@ -56,7 +52,6 @@ impl Side {
         match self {
             Self::Reader => relocation.reader_pod(),
             Self::Writer => relocation.writer_pod(),
-            Self::Gate => format!("kubectl-stateful-{}-gate", relocation.member),
         }
     }
 }
@@ -102,7 +97,7 @@ pub(super) struct Blueprint<'a> {
     /// The StatefulSet as the server returns it.
     pub(super) set: &'a Value,
     /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and
-    /// default resources, and may forbid host ports.
+    /// default resources, may assign the user, and may forbid host ports.
     pub(super) member: Option<&'a Value>,
     pub(super) relocation: &'a Relocation,
     pub(super) run: &'a RunId,
@@ -110,17 +105,16 @@ pub(super) struct Blueprint<'a> {
 }
 
 impl Blueprint<'_> {
-    /// Makes the manifest of one of the two pods.
+    /// Makes the manifest of one of the two pods, without labels.
     pub(super) fn manifest(&self, side: Side) -> Result<Value, String> {
         let Self {
-            set,
-            relocation,
-            run,
-            ..
+            set, relocation, ..
         } = self;
         let template = &set["spec"]["template"]["spec"];
         let database = pod_template::container(template, relocation.container.as_str())?;
-        let (mut pod_context, context) = security_contexts(template, database, side);
+        let member = self.member_spec();
+        let admitted = pod_template::container(member, relocation.container.as_str())?;
+        let (mut pod_context, context) = security_contexts(member, admitted, side);
         if let Relabelling::ToLevel(level) = &self.relabelling {
             pod_context["seLinuxOptions"] = json!({"level": level});
         }
@@ -141,7 +135,6 @@ impl Blueprint<'_> {
         let mut spec = match side {
             Side::Reader => self.reader_spec(idle)?,
             Side::Writer => self.writer_spec(&idle)?,
-            Side::Gate => self.gate_spec(idle)?,
         };
         let (volumes, mounts) = self.volumes(side);
         spec.extend(pick(template, COMMON_FIELDS));
@@ -154,18 +147,16 @@ impl Blueprint<'_> {
         spec["enableServiceLinks"] = json!(false);
         spec["terminationGracePeriodSeconds"] = json!(1);
 
+        let mut annotations = pod_template::autoscaler_annotations();
+        annotations["linkerd.io/inject"] = json!("disabled");
+        annotations["sidecar.istio.io/inject"] = json!("false");
+
         Ok(json!({
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {
                 "name": side.pod(relocation),
-                "labels": {HELPER_LABEL: run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
-                "annotations": {
-                    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
-                    "karpenter.sh/do-not-disrupt": "true",
-                    "linkerd.io/inject": "disabled",
-                    "sidecar.istio.io/inject": "false",
-                },
+                "annotations": annotations,
                 "ownerReferences": [{
                     "apiVersion": "apps/v1", "kind": "StatefulSet",
                     "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
@@ -175,7 +166,7 @@ impl Blueprint<'_> {
         }))
     }
 
-    /// The specification with the resources that the member needs.
+    /// The specification with the resources and the user of the member.
     fn member_spec(&self) -> &Value {
         &self.member.unwrap_or(&self.set["spec"]["template"])["spec"]
     }
@@ -195,7 +186,6 @@ impl Blueprint<'_> {
             let claim = match side {
                 Side::Reader => relocated.claim.name.clone(),
                 Side::Writer => relocated.copy_claim_name(),
-                Side::Gate => continue,
             };
             let source = json!({
                 "claimName": claim,
@@ -248,16 +238,6 @@ impl Blueprint<'_> {
             ("tolerations".to_owned(), json!([{"operator": "Exists"}])),
             ("containers".to_owned(), json!([container])),
         ]))
-    }
-
-    fn gate_spec(&self, container: Value) -> Result<Map<String, Value>, String> {
-        let mut spec = self.reader_spec(container)?;
-        let member = json!({"matchLabels": {POD_NAME_LABEL: self.relocation.member}});
-        let terms = json!([{"topologyKey": "kubernetes.io/os", "labelSelector": member}]);
-        let affinity =
-            json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
-        spec.insert("affinity".to_owned(), affinity);
-        Ok(spec)
     }
 
     /// The writer has the scheduling rules of the member, and an idle container for each of its
@@ -373,15 +353,20 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
         json!({"nodeSelectorTerms": [{"matchFields": [requirement]}]});
 }
 
+/// Whether the copy pods run as the user of the member instead of root.
+pub(super) fn runs_as_member(spec: &Value, database: &Value) -> bool {
+    let requires_non_root = |owner: &Value| owner["securityContext"]["runAsNonRoot"] == json!(true);
+    requires_non_root(spec) || requires_non_root(database)
+}
+
 /// The security contexts of pod and container: root with the capabilities for copying, or the user
-/// of the member if the template requires `runAsNonRoot`. The reader has no `fsGroup`, because the
+/// of the member if its pod has `runAsNonRoot`. The reader has no `fsGroup`, because the
 /// kubelet would change the group of all files under the running member.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/security-context/>
-fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
-    let mut pod = security_context(template);
+fn security_contexts(spec: &Value, database: &Value, side: Side) -> (Value, Value) {
+    let mut pod = security_context(spec);
     let mut container = security_context(database);
-    let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
-    let as_member = requires_non_root(&pod) || requires_non_root(&container);
+    let as_member = runs_as_member(spec, database);
 
     if (side == Side::Reader || !as_member)
         && let Some(fields) = pod.as_object_mut()

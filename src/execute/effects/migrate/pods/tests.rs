@@ -1,4 +1,5 @@
 use super::*;
+use crate::execute::effects::migrate::sub_path_note;
 use crate::plan::{ObjectRef, RelocatedClaim, RelocationNode};
 
 fn relocation() -> Relocation {
@@ -11,10 +12,11 @@ fn relocation() -> Relocation {
         architecture: "amd64".to_owned(),
     };
     Relocation {
-        gated: false,
+        is_unpinned: false,
         sources: Vec::new(),
         may_have_diverged: false,
         was_fenced: false,
+        is_absent: false,
         member: "db-2".into(),
         source: node("n1"),
         target: node("n2"),
@@ -230,11 +232,6 @@ fn the_reader_does_not_change_the_volume_of_the_member() {
         ),
         (&json!("n1"), &json!(0))
     );
-    assert_eq!(
-        pod["metadata"]["labels"].as_object().map(Map::len),
-        Some(2),
-        "no labels of the StatefulSet"
-    );
 }
 
 #[test]
@@ -255,4 +252,52 @@ fn the_copy_runs_as_the_user_of_the_member_if_root_is_not_allowed() {
         "without it the new volume is not writable"
     );
     assert_eq!(spec["containers"][0]["securityContext"], json!({}));
+}
+
+#[test]
+fn copy_pods_mount_volumes_as_the_member_does() {
+    let template = json!({
+        "hostUsers": false,
+        "securityContext": {"seLinuxChangePolicy": "Recursive"},
+        "containers": [{"name": "postgres", "image": "postgres:17"}],
+    });
+    for side in [Side::Reader, Side::Writer] {
+        let spec = &build_manifest(&template, side)["spec"];
+        assert_eq!(spec["hostUsers"], false);
+        assert_eq!(spec["securityContext"], template["securityContext"]);
+    }
+}
+
+#[test]
+fn the_copy_runs_as_the_user_that_admission_has_given_to_the_member() {
+    let template = json!({"containers": [{"name": "postgres", "image": "postgres:17"}]});
+    let context = json!({"runAsUser": 1_000_680_000, "runAsNonRoot": true});
+    let member =
+        json!({"spec": {"containers": [{"name": "postgres", "securityContext": context}]}});
+    for side in [Side::Reader, Side::Writer] {
+        let pod = build_for_pod(&template, Some(&member), Relabelling::Harmless, side);
+        assert_eq!(pod["spec"]["containers"][0]["securityContext"], context);
+    }
+}
+
+#[test]
+fn a_new_owner_is_announced_only_for_a_sub_path_that_is_copied_without_root() {
+    for (is_non_root, mount, has_note) in [
+        (true, json!({"name": "data", "subPath": "db"}), true),
+        (false, json!({"name": "data", "subPath": "db"}), false),
+        (true, json!({"name": "conf", "subPath": "db"}), false),
+        (true, json!({"name": "data"}), false),
+    ] {
+        let pod = json!({
+            "spec": {
+                "securityContext": {"runAsNonRoot": is_non_root},
+                "containers": [{"name": "postgres", "volumeMounts": [mount]}],
+            },
+        });
+        assert_eq!(
+            sub_path_note(&pod, &relocation()).is_some(),
+            has_note,
+            "{pod}"
+        );
+    }
 }

@@ -1,0 +1,221 @@
+//! The pause of a run: what the user is told about it, and what must hold before it begins.
+
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use tokio::time::{Instant, timeout};
+
+use super::Change;
+use crate::analyze::{Analysis, Criteria};
+use crate::commands::journal_args::{resume_hint, undo_hint};
+use crate::execute::{ExecutionTarget, LiveCluster};
+use crate::failure::{Failure, FailureKind};
+use crate::journal::{JournalLocation, Journals, StoredRun, write_pause};
+use crate::model::{Command, Request, Snapshot, WayOut, WritePause, Writes};
+use crate::phrase::{self, text};
+use crate::plan::{Goal, Plan, RequiredReads, Run};
+
+/// How long a read may delay an error. After that, the journal alone decides its first line.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a token must still be valid when a plan with a pause is made.
+const MIN_TOKEN_LIFETIME: SignedDuration = SignedDuration::from_mins(3);
+
+impl Change<'_> {
+    /// Refuses a plan whose pause could outlast the token. A failover cannot wait for a new one.
+    pub(super) fn require_lasting_token(&self, plan: &Plan) -> Result<(), Failure> {
+        let Some(expiry) = self.cluster.token_expiry() else {
+            return Ok(());
+        };
+        if !plan.has_pause() || plan.goal.is_failover() {
+            return Ok(());
+        }
+        // The server has just accepted the token, so an expiry in the past shows a wrong clock.
+        let remaining = expiry.duration_since((self.context.now)());
+        if remaining.is_negative() || remaining >= MIN_TOKEN_LIFETIME {
+            return Ok(());
+        }
+        let why = format!(
+            "the token expires in {}, possibly while a member is down",
+            phrase::duration(remaining.as_secs())
+        );
+        Err(Failure::refused(why).hint("get a new token, and run the command again"))
+    }
+
+    /// Reports what follows the first signal.
+    pub(super) fn announce_stop(&self, run: &Run) {
+        let ui = &self.context.ui;
+        let first = match run.way_out() {
+            None => {
+                ui.status(
+                    "stopping: no further step will start (Ctrl-C again to stop immediately)",
+                );
+                return;
+            }
+            Some(WayOut::Undo) => "the run is undone",
+            Some(WayOut::Resume) if matches!(run.plan.goal, Goal::Undo { .. }) => {
+                "the undo is complete"
+            }
+            Some(WayOut::Resume) if run.paused_writes().is_some() => "clients can write again",
+            Some(WayOut::Resume) => "no member is kept down",
+        };
+        let price = if run.paused_writes().is_some() {
+            "writes"
+        } else {
+            "a member"
+        };
+        ui.warn(&format!(
+            "stopping as soon as {first} (Ctrl-C again to stop immediately, which may leave \
+             {price} down)"
+        ));
+    }
+
+    /// Repeats work that only reads after errors that may pass, if the run is in its pause.
+    pub(super) async fn read_in_pause<T>(
+        &self,
+        run: &Run,
+        read: impl AsyncFn() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let mut failing_since = None;
+        loop {
+            let result = Box::pin(read()).await;
+            if result.is_ok() || !run.is_in_pause() {
+                return result;
+            }
+            let Some(error) = self.cluster.passing_error() else {
+                return result;
+            };
+            let since = *failing_since.get_or_insert_with(Instant::now);
+            if !self.cluster.wait_to_retry(&error, since).await {
+                return result;
+            }
+        }
+    }
+
+    /// Begins the refusal of `resume` or `undo` with the outage, if a run keeps writes down.
+    pub(in crate::commands) async fn refusal_with_outage(
+        &self,
+        result: Result<(), Failure>,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let Err(failure) = result else {
+            return Ok(());
+        };
+        // A run that has stopped has reported its outage itself.
+        let has_run = matches!(
+            failure.kind,
+            FailureKind::Stopped | FailureKind::Interrupted
+        );
+        if has_run || failure.outage.is_some() {
+            return Err(failure);
+        }
+        Err(self.with_current_outage(failure, journals, None).await)
+    }
+
+    /// Begins a failure with the outage of the run that is unfinished now. `own` is the run of this
+    /// process, in case the journals cannot be read.
+    pub(super) async fn with_current_outage(
+        &self,
+        failure: Failure,
+        journals: &Journals<'_>,
+        own: Option<&Run>,
+    ) -> Failure {
+        let Ok(Ok(found)) = timeout(READ_TIMEOUT, Box::pin(journals.runs())).await else {
+            return match own {
+                Some(run) => with_outage(failure, run, journals.location, None),
+                None => failure,
+            };
+        };
+        match found.unfinished() {
+            Some(stored) => self.with_outage_of(failure, stored, journals).await,
+            None => failure,
+        }
+    }
+
+    /// Begins a failure with the outage of a run, unless the members show that writes work.
+    pub(super) async fn with_outage_of(
+        &self,
+        failure: Failure,
+        stored: &StoredRun,
+        journals: &Journals<'_>,
+    ) -> Failure {
+        let Ok(run) = &stored.run else {
+            return failure;
+        };
+        if run.paused_writes().is_none() {
+            return failure;
+        }
+
+        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
+        let reads = RequiredReads {
+            everything: true,
+            ..RequiredReads::default()
+        };
+        let observed = timeout(READ_TIMEOUT, Box::pin(target.observe(reads))).await;
+        let snapshot = observed.ok().and_then(Result::ok);
+        let mut failure = with_outage(failure, run, stored.location, snapshot.as_ref());
+        if let Some(outage) = &mut failure.outage
+            && Box::pin(journals.lock_conflict(stored)).await.is_some()
+        {
+            *outage = text!(
+                "{}, unless the process that has the lock is still running",
+                outage
+            );
+        }
+        failure
+    }
+}
+
+/// Begins a failure with the outage of a run, and with the command that ends it.
+pub(super) fn with_outage(
+    mut failure: Failure,
+    run: &Run,
+    location: JournalLocation,
+    snapshot: Option<&Snapshot>,
+) -> Failure {
+    let Some(pause) = write_pause(run, location, snapshot) else {
+        return failure;
+    };
+    let measured = match snapshot {
+        Some(snapshot) => measure_writes(&run.plan, &pause, snapshot),
+        None => Writes::Unknown,
+    };
+    let writes = if measured == Writes::Unknown && run.proves_writes_down() {
+        Writes::Down
+    } else {
+        measured
+    };
+    let Some(alarm) = writes.alarm() else {
+        return failure;
+    };
+
+    let workload = &run.plan.workload;
+    let hints = [
+        (WayOut::Resume, resume_hint(workload, location)),
+        (WayOut::Undo, undo_hint(workload, location)),
+    ];
+    for (direction, replaced) in hints {
+        // If the way out itself was refused, the user needs the other direction.
+        if direction == pause.way_out || failure.kind != FailureKind::Refused {
+            failure.hints.retain(|hint| *hint != replaced);
+        }
+    }
+    let command = Command::plugin(&workload.namespace, Request::EndPause(pause));
+    failure.outage = Some(text!("{alarm} until you run {}", command.line()));
+    failure
+}
+
+fn measure_writes(plan: &Plan, pause: &WritePause, snapshot: &Snapshot) -> Writes {
+    let Some(set) = snapshot
+        .workloads
+        .iter()
+        .find(|set| set.meta.uid == plan.workload.uid)
+    else {
+        return Writes::Unknown;
+    };
+    let criteria = Criteria {
+        max_lag_bytes: plan.max_lag_bytes,
+        engine: Some(plan.engine.clone()),
+    };
+    Analysis::new(snapshot, &criteria).writes(&snapshot.database_of(set), pause)
+}

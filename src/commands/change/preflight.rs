@@ -1,0 +1,171 @@
+//! Turns the result of a preflight into a refusal, or into notes for the plan.
+
+use itertools::Itertools;
+
+use super::{Change, DryRun};
+use crate::commands::journal_args::{LOCAL_HINT, journal_failure};
+use crate::execute::preflight::{Outcome, Preflight, Remaining};
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::model::{Accepted, Overrides, Snapshot};
+use crate::phrase::{Text, text};
+use crate::plan::{Goal, Permission, Plan, role_to_ask_for};
+use crate::planner::Refusal;
+
+/// The result of a preflight that lets its plans start.
+#[derive(Default)]
+pub(in crate::commands) struct Clearance {
+    /// The obstacles that are overridden. The plans must list them, because the executor repeats
+    /// the preflight.
+    pub(in crate::commands) accepted: Vec<Accepted>,
+    /// The obstacles that refuse nothing, and the checks that were not made.
+    pub(in crate::commands) notes: Vec<Text>,
+}
+
+impl Clearance {
+    pub(super) fn add_to(self, plan: &mut Plan) {
+        plan.accepted.extend(self.accepted);
+        // A plan that is resumed has the notes of its first preflight.
+        plan.interim_notes.retain(|note| !self.notes.contains(note));
+        plan.interim_notes.extend(self.notes);
+    }
+}
+
+impl Change<'_> {
+    /// Runs the preflight for runs of one database. A client-side dry run checks only permissions.
+    pub(in crate::commands) async fn preflight(
+        &self,
+        runs: &[Remaining<'_>],
+        overrides: &Overrides,
+        journals: &Journals<'_>,
+    ) -> Result<Clearance, Failure> {
+        let Some(first) = runs.first() else {
+            return Ok(Clearance::default());
+        };
+        let preflight = Preflight {
+            cluster: self.cluster,
+            runs,
+            journals: Some(journals),
+            now: self.context.now,
+        };
+
+        // Only the API server knows whether a resize is possible at all.
+        let resizes = runs
+            .iter()
+            .any(|run| matches!(run.plan.goal, Goal::Resize(_)));
+        let progress = self
+            .context
+            .ui
+            .progress("checking the plan with the API server");
+        let checked = if self.args.dry_run == Some(DryRun::Client) && !resizes {
+            Box::pin(preflight.permissions()).await
+        } else {
+            Box::pin(preflight.run()).await
+        };
+        drop(progress);
+        let outcome = match checked {
+            Ok(outcome) => outcome,
+            Err(error) if first.needs_answers() => return Err(error.into()),
+            Err(error) => Outcome {
+                skipped: vec![format!("the remaining steps ({error})")],
+                ..Outcome::default()
+            },
+        };
+        if !outcome.missing.is_empty() {
+            return Err(missing_permissions(&outcome.missing, journals));
+        }
+
+        let notes = self.preflight_notes(&outcome);
+        let mut obstacles = outcome.obstacles;
+        for run in runs {
+            obstacles = run.plan.overrides().remaining(obstacles);
+        }
+        let accepted = overrides.accept(obstacles).map_err(|objections| {
+            let plan = first.plan;
+            let goal = match plan.rolling() {
+                Some(rolling) => rolling.kind.noun().to_owned(),
+                None => plan.goal.to_string(),
+            };
+            let operation = format!("statefulset/{}, {goal}", plan.workload.name);
+            self.refusal_failure(&Refusal {
+                operation,
+                objections,
+            })
+        })?;
+
+        // A real run creates its journal before any change, and so needs no dry run of that.
+        if self.args.dry_run == Some(DryRun::Server) && first.can_be_refused() {
+            Box::pin(journals.dry_run(first.plan))
+                .await
+                .map_err(|error| journal_failure(&error))?;
+        }
+        Ok(Clearance { accepted, notes })
+    }
+
+    /// For a server-side dry run, a note on each next volume of the primary that has no statistics.
+    /// Many drivers have none, so other plans do not mention it.
+    pub(in crate::commands) fn free_space_notes(
+        &self,
+        plan: &Plan,
+        snapshot: &Snapshot,
+    ) -> Vec<Text> {
+        if self.args.dry_run != Some(DryRun::Server) {
+            return Vec::new();
+        }
+        let Goal::Exchange {
+            primary, candidate, ..
+        } = &plan.goal
+        else {
+            return Vec::new();
+        };
+
+        let mut notes = Vec::new();
+        for (_, rebinding) in plan.rebindings() {
+            for claim in &rebinding.claims {
+                let is_measured = snapshot.usage.iter().any(|usage| {
+                    usage.namespace == plan.workload.namespace && usage.claim.0 == claim.name
+                });
+                if rebinding.member == *candidate && !is_measured {
+                    notes.push(text!(
+                        "{primary} gets the volume of pvc/{}, whose free space is unknown",
+                        claim.name
+                    ));
+                }
+            }
+        }
+        notes
+    }
+
+    fn preflight_notes(&self, outcome: &Outcome) -> Vec<Text> {
+        let mut notes = outcome.notes.clone();
+        for warning in &outcome.warnings {
+            notes.push(text!("preflight warning: {}", warning.full_reason()));
+        }
+
+        let mut unchecked = outcome.skipped.clone();
+        if self.args.dry_run == Some(DryRun::Server) {
+            if outcome.obstacles.is_empty() && outcome.warnings.is_empty() {
+                notes.push("the preflight found no obstacle".into());
+            }
+            unchecked.extend_from_slice(&outcome.untestable);
+        }
+        if !unchecked.is_empty() {
+            notes.push(text!("not checked: {}", unchecked.join("; ")));
+        }
+        notes
+    }
+}
+
+fn missing_permissions(missing: &[Permission], journals: &Journals<'_>) -> Failure {
+    let message = format!("missing permission to {}", missing.iter().join(", "));
+    let failure =
+        Failure::unchanged(FailureKind::Unreachable, message).hint(role_to_ask_for(missing));
+    let of_journal = journals.permissions();
+    if missing
+        .iter()
+        .all(|permission| of_journal.contains(permission))
+    {
+        return failure.hint(LOCAL_HINT);
+    }
+    failure
+}

@@ -1,0 +1,139 @@
+//! A failover abandons an unfinished run that has stopped nothing, even if its process is alive.
+
+use std::time::Duration;
+
+use itertools::Itertools;
+use tokio::time::timeout;
+
+use super::Change;
+use super::recovery::close;
+use crate::commands::journal_args::journal_failure;
+use crate::execute::effects::helper;
+use crate::failure::{Failure, FailureKind};
+use crate::journal::{Journals, StoredRuns};
+use crate::phrase::{Text, text};
+use crate::plan::{Effect, JournalEvent, Plan, Run};
+
+/// The process of the run may write its journal between the read and the lock.
+const MAX_ATTEMPTS: u32 = 3;
+
+/// How long the deletion of helper pods may delay a failover.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Whether the helper pods of a plan only read the volumes of members. Those of other plans may
+/// write to them, and must not be stopped halfway.
+fn has_copy_pods(plan: &Plan) -> bool {
+    plan.steps()
+        .any(|step| matches!(step.effect, Effect::Relocate { .. }))
+}
+
+/// The note of the failover's plan.
+pub(super) fn note(run: &Run) -> Text {
+    let effects = run.lasting_effects();
+    let changes = if effects.is_empty() {
+        "none".to_owned()
+    } else {
+        effects.iter().join("; ")
+    };
+    let pods = if has_copy_pods(&run.plan) {
+        "; its helper pods are deleted"
+    } else {
+        ""
+    };
+    text!(
+        "abandons the unfinished run {} ({}), which has stopped nothing; its process stops, if it \
+         has one{pods}; changes that stay in effect: {changes}",
+        run.plan.id,
+        run.plan.goal
+    )
+}
+
+impl<'a> Change<'a> {
+    /// Decides which run a failover abandons. Fails if the user must stop its process first.
+    pub(in crate::commands) async fn supersede(
+        &mut self,
+        found: &'a StoredRuns,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        self.supersedes = journals.yielding_to_failover(found).await;
+        if let Some(run) = self.supersedes
+            && let Some(stored) = found.unfinished()
+            && journals.is_blocked_by_file_lock(stored)
+            && let Some(latest) = run.entries.last()
+        {
+            let why = format!(
+                "run {} ({}) is running on this machine, and with --journal local its lock cannot \
+                 be taken over",
+                run.plan.id, run.plan.goal
+            );
+            return Err(Failure::unchanged(FailureKind::Locked, why).hint(format!(
+                "stop its process ({}), and run this command again",
+                latest.author
+            )));
+        }
+        Ok(())
+    }
+
+    /// Abandons the run that the plan has named, unless it has ended or stopped a member since.
+    pub(super) async fn abandon_superseded(
+        &self,
+        journals: &mut Journals<'_>,
+    ) -> Result<(), Failure> {
+        let Some(announced) = self.supersedes else {
+            return Ok(());
+        };
+        let id = &announced.plan.id;
+
+        let mut attempts = 0;
+        loop {
+            let found = journals
+                .runs()
+                .await
+                .map_err(|error| journal_failure(&error))?;
+            let Some(stored) = found.unfinished() else {
+                return Ok(());
+            };
+            let yielding = journals.yielding_to_failover(&found).await;
+            let Some(run) = yielding.filter(|run| run.plan.id == *id) else {
+                return Err(self.unfinished_run_failure(stored, journals).await);
+            };
+
+            let mut of_run = Journals {
+                location: stored.location,
+                take_over: true,
+                ..journals.clone()
+            };
+            of_run.focus(stored.workload.clone());
+            attempts += 1;
+            match close(run, JournalEvent::Abandoned, &of_run).await {
+                Ok(()) => break,
+                Err(failure) if failure.kind == FailureKind::Locked && attempts < MAX_ATTEMPTS => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+
+        self.context.ui.status(&format!("run {id} is abandoned"));
+        // A process on this machine keeps its file lock until it notices the loss of its Lease.
+        journals.take_over = true;
+        if has_copy_pods(&announced.plan) {
+            self.delete_copy_pods(&announced.plan).await;
+        }
+        Ok(())
+    }
+
+    /// The reader of a copy keeps a disk attached to its node, and an exchange may need that disk
+    /// on another one. Most failovers do not, so an error is only reported.
+    async fn delete_copy_pods(&self, plan: &Plan) {
+        let run = plan.original_run();
+        let deletion = helper::force_delete_all(self.cluster, &plan.workload, run);
+        let why = match timeout(DELETION_TIMEOUT, Box::pin(deletion)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "no response in time".to_owned(),
+        };
+        self.context.ui.warn(&format!(
+            "the helper pods of run {run} are not all deleted, and may keep a volume attached to \
+             their node: {why}"
+        ));
+    }
+}

@@ -1,0 +1,166 @@
+//! The hold: a finalizer on the pod of a member.
+//!
+//! When that pod is deleted, the kubelet stops it and unmounts its volumes. But the object keeps
+//! the name, so the StatefulSet controller creates no new pod until the finalizer is removed.
+//! <https://kubernetes.io/docs/concepts/overview/working-with-objects/finalizers/>
+
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::{Value, json};
+
+use super::{StageProgress, poll};
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
+use crate::model::{FENCE_FINALIZER, HOLD_FINALIZER, PodName};
+use crate::phrase::{kubectl, text};
+use crate::plan::Plan;
+
+/// How long the StatefulSet controller usually needs to replace a pod that has ended.
+const SUCCESSOR_TIME: Duration = Duration::from_secs(5);
+
+/// The patch that holds a pod, if it has not changed since it was read.
+pub(in crate::execute) fn patch(pod: &Stored<Pod>, plan: &Plan) -> Value {
+    with_finalizer(pod, plan, HOLD_FINALIZER)
+}
+
+/// The finalizer comes with an annotation of the same name, for people who find the pod stuck.
+fn with_finalizer(pod: &Stored<Pod>, plan: &Plan, finalizer: &str) -> Value {
+    let mut finalizers = pod.finalizers().to_vec();
+    if !pod.has_finalizer(finalizer) {
+        finalizers.push(finalizer.to_owned());
+    }
+    let set = &plan.workload;
+    let explanation = text!(
+        "Run {} keeps this member from starting again. Do not remove the finalizer: {} shows what \
+         ends it.",
+        plan.original_run(),
+        kubectl("stateful status {} -n {}", &[&set.name, &set.namespace])
+    );
+    json!({
+        "metadata": {
+            "resourceVersion": pod.version(),
+            "finalizers": finalizers,
+            "annotations": {finalizer: explanation.without_flags()},
+        },
+    })
+}
+
+/// Whether a pod has the finalizer of a hold or of a fence.
+pub(in crate::execute) fn is_held(pod: &Stored<Pod>) -> bool {
+    pod.has_finalizer(HOLD_FINALIZER) || pod.has_finalizer(FENCE_FINALIZER)
+}
+
+/// Whether a pod runs nothing any more, and keeps its member from starting.
+pub(super) fn is_held_down(pod: &Stored<Pod>) -> bool {
+    is_held(pod) && pod.is_terminating() && !pod.may_run()
+}
+
+/// The hold of one member.
+#[derive(Clone, Copy)]
+pub(in crate::execute) struct Hold<'a> {
+    pub(in crate::execute) cluster: &'a Cluster,
+    pub(in crate::execute) plan: &'a Plan,
+    pub(in crate::execute) member: &'a PodName,
+}
+
+impl Hold<'_> {
+    /// Holds the current pod of the member, which keeps running.
+    pub(in crate::execute) async fn begin(&self) -> Result<StageProgress, ClusterError> {
+        let member = self.member;
+        let Some(pod) = self.pod().await? else {
+            return Ok(StageProgress::Waiting(text!("{member} has no pod yet")));
+        };
+        // A terminating pod takes no new finalizer, so its successor is held.
+        if pod.is_terminating() && !pod.has_finalizer(HOLD_FINALIZER) {
+            return Ok(StageProgress::Waiting(text!("pod/{member} is terminating")));
+        }
+        self.add(&pod, HOLD_FINALIZER).await?;
+
+        // The preflight cannot try the release, because there is no finalizer to remove then.
+        let mut others = pod.finalizers().to_vec();
+        others.retain(|finalizer| finalizer != HOLD_FINALIZER);
+        let release = json!({"metadata": {"uid": pod.uid(), "finalizers": others}});
+        self.pods()
+            .with_mode(RequestMode::DryRun)
+            .patch(pod.name(), &release)
+            .await?;
+
+        // The member has stopped already, so its eviction is skipped.
+        if pod.node().is_none() {
+            self.pods().delete(pod.name(), pod.uid()).await?;
+        }
+        Ok(StageProgress::Done)
+    }
+
+    pub(super) async fn add(&self, pod: &Stored<Pod>, finalizer: &str) -> Result<(), ClusterError> {
+        let patch = with_finalizer(pod, self.plan, finalizer);
+        self.pods().patch(pod.name(), &patch).await.map(drop)
+    }
+
+    /// Lets the member start. Returns the pod that was held, if there was one.
+    ///
+    /// An undo removes only what its own run has set: a finalizer of an earlier run may keep a
+    /// former primary down.
+    pub(in crate::execute) async fn release(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
+        let Some(pod) = self.pod().await? else {
+            return Ok(None);
+        };
+        let run = self.plan.original_run();
+        let is_undo = *run != self.plan.id;
+
+        let mut finalizers = pod.finalizers().to_vec();
+        let mut annotations = json!({});
+        for finalizer in [HOLD_FINALIZER, FENCE_FINALIZER] {
+            let is_of_other_run = pod
+                .annotation(finalizer)
+                .is_some_and(|text| !text.contains(&run.0));
+            if is_undo && is_of_other_run {
+                continue;
+            }
+            finalizers.retain(|found| found != finalizer);
+            annotations[finalizer] = Value::Null;
+        }
+        if finalizers == pod.finalizers() {
+            return Ok(None);
+        }
+        let patch = json!({"metadata": {"finalizers": finalizers, "annotations": annotations}});
+        self.pods().patch_unchanged(&pod, patch).await?;
+        Ok(Some(pod))
+    }
+
+    /// Watches for the pod that directly follows one that is about to disappear; `None` if it does
+    /// not come within seconds.
+    pub(super) async fn successor_of(
+        &self,
+        old: &Stored<Pod>,
+    ) -> Result<Option<Stored<Pod>>, ClusterError> {
+        poll(SUCCESSOR_TIME, async || {
+            Ok(self.pod().await?.filter(|pod| pod.uid() != old.uid()))
+        })
+        .await
+    }
+
+    /// Whether the controller is certain to replace this pod. It may wait for any lower ordinal.
+    pub(super) async fn would_be_recreated(&self, pod: &Stored<Pod>) -> Result<bool, ClusterError> {
+        let Some((name, ordinal)) = pod.name().rsplit_once('-') else {
+            return Ok(false);
+        };
+        let sets = self
+            .cluster
+            .namespaced::<StatefulSet>(&self.plan.workload.namespace);
+        Ok(ordinal.parse() == Ok(sets.get(name).await?.first_ordinal()))
+    }
+
+    /// Reads the pod of the member.
+    ///
+    /// # Errors
+    /// [`ClusterError::Conflict`] if it belongs to no StatefulSet of the plan.
+    pub(super) async fn pod(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
+        super::statefulset::member_pod(self.cluster, self.plan, self.member.as_str()).await
+    }
+
+    pub(super) fn pods(&self) -> Api<'_, Pod> {
+        self.cluster.namespaced(&self.plan.workload.namespace)
+    }
+}

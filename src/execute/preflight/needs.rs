@@ -1,0 +1,806 @@
+//! What each effect needs from the cluster. No I/O.
+//!
+//! The matches are exhaustive, so a new effect or stage does not compile without its preflight.
+
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::{Value, json};
+
+use super::objects::{Objects, check_finalizers, foreign_finalizers};
+use super::remaining::{Upcoming, Weight, ends_outage, stops_replica};
+use crate::cluster::{Pvc, Stored};
+use crate::execute::effects::migrate::{Side, toleration};
+use crate::execute::effects::{elements, hold};
+use crate::model::{AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule};
+use crate::plan::{
+    BoundVolume, Effect, EndpointTarget, Goal, HelperPod, NewVolume, ObjectRef, Plan, Rebinding,
+    RecreateStage, RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef,
+};
+
+/// The most members of one step that are checked. A stored run may have any number.
+const MAX_SCALED_MEMBERS: usize = 100;
+
+/// A need of an effect.
+pub(super) struct Demand<'a> {
+    pub(super) source: Upcoming<'a>,
+    /// At most that of the effect.
+    pub(super) weight: Weight,
+    pub(super) need: Need<'a>,
+}
+
+pub(super) enum Need<'a> {
+    /// The API server must accept a change. The text continues "the request to".
+    Change(String, Request<'a>),
+    /// The API server must accept a new object, and the quotas must have room for it.
+    Creation(Creation<'a>),
+    /// The API server must accept this pod from the StatefulSet controller.
+    NextPod(Value),
+    /// The quotas must have room for an object that the StatefulSet controller creates.
+    Takes(Kind, Value),
+    /// The object with this name no longer counts, for quotas and for its node.
+    Frees(Kind, String),
+    /// A node must have room for this pod.
+    Room(Value, Place<'a>),
+    /// A PV must still exist after its PVC is deleted.
+    LastingVolume(&'a ObjectRef),
+    /// Another pod must no longer use the PVC with this name.
+    EndOfUse(&'a Stored<Pod>, &'a str),
+    /// The mover must be able to set the owners of the files.
+    FileOwners(&'a Relocation),
+    /// The objects show that a need is not met.
+    Unmet(Box<Objection>),
+    /// No request can try this in advance.
+    Untestable(&'static str),
+}
+
+/// The kinds of objects that plans create and delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum Kind {
+    Pod,
+    Pvc,
+}
+
+/// A request that creates no pod and no PVC.
+pub(super) enum Request<'a> {
+    Patch {
+        kind: Kind,
+        name: &'a str,
+        patch: Value,
+    },
+    Delete {
+        kind: Kind,
+        name: &'a str,
+        uid: &'a str,
+    },
+    Evict {
+        name: &'a str,
+        uid: &'a str,
+    },
+    /// Retains a PV, and reserves it for its keeper PVC.
+    SetAside {
+        claim: &'a str,
+        volume: &'a ObjectRef,
+    },
+    /// Retains a PV, and reserves it for the next PVC of this name.
+    Reserve {
+        claim: &'a str,
+        volume: &'a ObjectRef,
+    },
+    DeleteVolume {
+        volume: &'a ObjectRef,
+        orphaned: bool,
+    },
+    Scale {
+        from: u32,
+        to: u32,
+    },
+    Label {
+        pod: &'a Stored<Pod>,
+        key: &'a str,
+        to: Option<&'a str>,
+    },
+    Annotate {
+        key: &'a str,
+        value: &'a str,
+    },
+    HoldRollout {
+        set: &'a WorkloadRef,
+        held: bool,
+    },
+    SetTemplate {
+        set: &'a WorkloadRef,
+        from: &'a str,
+        to: &'a str,
+    },
+    Resize(&'a ResizeEffect),
+    Snapshot {
+        claim: &'a Pvc,
+        class: &'a str,
+    },
+    Selector {
+        service: &'a ObjectRef,
+        key: &'a str,
+        from: &'a str,
+        to: &'a str,
+    },
+    Endpoint {
+        list: &'a AddressList,
+        from: &'a EndpointTarget,
+        to: &'a EndpointTarget,
+    },
+    Cordon {
+        node: &'a ObjectRef,
+        cordoned: bool,
+    },
+    /// Reserves the target node of a migration, or ends that.
+    Taint {
+        node: &'a ObjectRef,
+        add: bool,
+    },
+    OutOfService {
+        node: &'a ObjectRef,
+        tainted: bool,
+        member: &'a PodName,
+    },
+}
+
+/// A pod or a PVC that this program creates.
+#[derive(Clone, Copy)]
+pub(super) enum Creation<'a> {
+    HelperPod(&'a HelperPod),
+    CopyPod(&'a Relocation, Side),
+    CopyClaim {
+        relocation: &'a Relocation,
+        relocated: &'a RelocatedClaim,
+        old: &'a Pvc,
+    },
+    Keeper {
+        claim: &'a Pvc,
+        volume: &'a ObjectRef,
+    },
+    NextClaim {
+        old: &'a Pvc,
+        volume: &'a ObjectRef,
+        change: Option<&'a NewVolume>,
+    },
+}
+
+impl Creation<'_> {
+    pub(super) fn kind(&self) -> Kind {
+        match self {
+            Self::HelperPod(_) | Self::CopyPod(..) => Kind::Pod,
+            Self::CopyClaim { .. } | Self::Keeper { .. } | Self::NextClaim { .. } => Kind::Pvc,
+        }
+    }
+}
+
+/// Where the next pod of a member can run.
+#[derive(Clone, Copy)]
+pub(super) enum Place<'a> {
+    /// On any node that reaches its volumes.
+    OwnVolumes,
+    /// The same, without its current node.
+    Elsewhere,
+    /// On any node that reaches its next volumes.
+    OtherVolumes(&'a Rebinding),
+    Node(&'a str),
+}
+
+/// The needs of effects, in their order.
+pub(super) fn of<'a>(effects: &[Upcoming<'a>], objects: &'a Objects) -> Vec<Demand<'a>> {
+    let mut demands = Vec::new();
+    for source in effects {
+        let mut needs = Needs {
+            source: *source,
+            weight: source.weight,
+            objects,
+            demands: Vec::new(),
+        };
+        needs.effect();
+        if source.is_way_back {
+            // The way back restores a state that has its quota and its room. Its patches would
+            // change nothing yet, so only its PVCs and their volumes can be tried.
+            needs.demands.retain(|demand| {
+                matches!(
+                    demand.need,
+                    Need::Creation(Creation::NextClaim { .. }) | Need::LastingVolume(_)
+                )
+            });
+        }
+        demands.append(&mut needs.demands);
+    }
+    demands
+}
+
+/// Collects the needs of one effect. A missing object has none: either an earlier attempt has
+/// deleted it, or the checks of the step report it.
+struct Needs<'a> {
+    source: Upcoming<'a>,
+    weight: Weight,
+    objects: &'a Objects,
+    demands: Vec<Demand<'a>>,
+}
+
+impl<'a> Needs<'a> {
+    fn effect(&mut self) {
+        match self.source.effect {
+            Effect::SetReplicas { from, to } => self.scale(*from, *to),
+            Effect::Command { .. }
+            | Effect::Poll { .. }
+            | Effect::Pipe { .. }
+            | Effect::PipeToNewPod { .. }
+            | Effect::Coordinate { .. }
+            | Effect::Poolers { .. } => self.command(),
+            Effect::SetServiceSelector {
+                service,
+                key,
+                from,
+                to,
+            } => {
+                self.request(Request::Selector {
+                    service,
+                    key,
+                    from,
+                    to,
+                });
+            }
+            Effect::ReplaceEndpoint { list, from, to, .. } => {
+                self.request(Request::Endpoint { list, from, to });
+            }
+            Effect::Label { pod, key, to, .. } => {
+                if let Some(pod) = self.objects.pod(&pod.name) {
+                    self.request(Request::Label {
+                        pod,
+                        key,
+                        to: to.as_deref(),
+                    });
+                }
+            }
+            Effect::Annotate { key, value } => self.request(Request::Annotate { key, value }),
+            Effect::HoldRollout { set, held } => {
+                self.request(Request::HoldRollout { set, held: *held });
+            }
+            Effect::SetTemplate { set, from, to } => {
+                self.request(Request::SetTemplate { set, from, to });
+            }
+            Effect::Resize(effect) => self.resize(effect),
+            Effect::SnapshotClaims { claims } => {
+                for (planned, class) in claims {
+                    if let Some(claim) = self.objects.claim(&planned.name) {
+                        let action = format!("snapshot pvc/{}", planned.name);
+                        self.add(Need::Change(action, Request::Snapshot { claim, class }));
+                    }
+                }
+            }
+            Effect::DeleteClaim { claim } => self.delete(Kind::Pvc, &claim.name),
+            Effect::DeleteVolume { volume, orphaned } => {
+                self.request(Request::DeleteVolume {
+                    volume,
+                    orphaned: *orphaned,
+                });
+                let objects = self.objects;
+                for claim in &objects.claims {
+                    if claim.label(KEEPER_LABEL) == Some(volume.uid.as_str()) {
+                        self.delete(Kind::Pvc, claim.name());
+                    }
+                }
+            }
+            Effect::Cordon { node, cordoned } => {
+                self.request(Request::Cordon {
+                    node,
+                    cordoned: *cordoned,
+                });
+            }
+            Effect::OutOfService {
+                node,
+                tainted,
+                member,
+            } => {
+                self.request(Request::OutOfService {
+                    node,
+                    tainted: *tainted,
+                    member,
+                });
+            }
+            Effect::Hold { member } => self.hold(member),
+            Effect::Release { member, .. } => self.release(member),
+            Effect::Fence {
+                member,
+                volumes,
+                fenced: true,
+            } => self.fence(member, volumes),
+            Effect::Fence {
+                member,
+                volumes,
+                fenced: false,
+            } => {
+                for bound in volumes {
+                    self.reserve(&bound.claim.name, &bound.volume);
+                }
+                self.release(member);
+            }
+            Effect::Rebind(rebinding) => self.rebind(rebinding),
+            Effect::DeletePod { pod, .. } => {
+                self.delete(Kind::Pod, &pod.name);
+                // A restart deletes only pods that are not ready, so it cannot make them worse.
+                if matches!(self.source.plan.goal, Goal::Restart { .. }) {
+                    self.weight = Weight::Advisory;
+                }
+                self.restart(&pod.name);
+            }
+            Effect::Evict { pod } => {
+                if let Some(found) = self.objects.pod(&pod.name) {
+                    self.request(Request::Evict {
+                        name: found.name(),
+                        uid: found.uid(),
+                    });
+                }
+                self.add(Need::Frees(Kind::Pod, pod.name.clone()));
+                self.restart(&pod.name);
+            }
+            Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation),
+            Effect::RunHelperPod(helper) => {
+                for bound in helper.volumes.fenced() {
+                    self.keeper(&bound.claim.name, &bound.volume, self.weight);
+                }
+                self.add(Need::Creation(Creation::HelperPod(helper)));
+                self.command();
+            }
+            Effect::DeleteHelperPod { helper, .. } => self.delete(Kind::Pod, helper),
+            Effect::Wait { .. } => {}
+        }
+    }
+
+    fn relocate(&mut self, stage: Stage, relocation: &'a Relocation) {
+        let member = relocation.member.as_str();
+        match stage {
+            Stage::Prepare => self.prepare(relocation),
+            Stage::Copy | Stage::Finish => {
+                self.add(Need::Untestable("the connection between the copy pods"));
+            }
+            Stage::Cordon => {
+                self.request(Request::Cordon {
+                    node: &relocation.source.node,
+                    cordoned: true,
+                });
+            }
+            Stage::AllowReturn => {
+                self.request(Request::Cordon {
+                    node: &relocation.source.node,
+                    cordoned: false,
+                });
+            }
+            Stage::Reserve => {
+                let node = &relocation.target.node;
+                self.add(Need::Change(
+                    format!("taint node/{}", node.name),
+                    Request::Taint { node, add: true },
+                ));
+                self.delete_writer(relocation);
+            }
+            Stage::Unreserve => {
+                self.request(Request::Taint {
+                    node: &relocation.target.node,
+                    add: false,
+                });
+            }
+            Stage::Discard => {
+                self.delete(Kind::Pod, &relocation.reader_pod());
+                self.delete_writer(relocation);
+            }
+            Stage::Swap => {
+                self.delete(Kind::Pod, &relocation.reader_pod());
+                for relocated in &relocation.claims {
+                    // The new PV may not exist yet, so the old one stands in for it.
+                    let volume = &relocated.volume;
+                    self.replace(
+                        member,
+                        &relocated.claim.name,
+                        volume,
+                        relocated.new.as_ref(),
+                    );
+                    self.set_aside(&relocated.claim.name, volume);
+                    if !relocation.is_absent {
+                        self.add(Need::LastingVolume(volume));
+                    }
+                }
+                self.tolerate_taint(member);
+                self.start(member, Place::Node(&relocation.target.node.name));
+            }
+            Stage::SwapBack => {
+                for relocated in &relocation.claims {
+                    let name = &relocated.claim.name;
+                    let current = self.objects.claim(name).map(Pvc::volume_name);
+                    if self.source.is_way_back || current != Some(relocated.volume.name.as_str()) {
+                        self.replace(member, name, &relocated.volume, None);
+                    }
+                }
+                self.start(member, Place::Node(&relocation.source.node.name));
+            }
+            Stage::Finalize => {
+                for relocated in &relocation.claims {
+                    self.keeper(&relocated.claim.name, &relocated.volume, Weight::Advisory);
+                }
+            }
+            // These stages change the reclaim policy and the labels of PVs, as the swap does.
+            Stage::Protect | Stage::Unprotect | Stage::AwaitMember => {}
+        }
+    }
+
+    fn add(&mut self, need: Need<'a>) {
+        self.add_with(need, self.weight);
+    }
+
+    fn add_with(&mut self, need: Need<'a>, weight: Weight) {
+        self.demands.push(Demand {
+            source: self.source,
+            weight,
+            need,
+        });
+    }
+
+    /// Adds the request that the text of the effect describes.
+    fn request(&mut self, request: Request<'a>) {
+        self.add(Need::Change(self.source.effect.to_string(), request));
+    }
+
+    fn patch(&mut self, verb: &str, kind: Kind, name: &'a str, patch: Value) {
+        let action = format!("{verb} {kind}/{name}");
+        self.add(Need::Change(action, Request::Patch { kind, name, patch }));
+    }
+
+    fn delete(&mut self, kind: Kind, name: &str) {
+        let objects = self.objects;
+        let request = match kind {
+            Kind::Pod => objects.pod(name).map(|pod| Request::Delete {
+                kind,
+                name: pod.name(),
+                uid: pod.uid(),
+            }),
+            Kind::Pvc => objects.claim(name).map(|claim| Request::Delete {
+                kind,
+                name: claim.name(),
+                uid: claim.uid(),
+            }),
+        };
+        if let Some(request) = request {
+            self.add(Need::Change(format!("delete {kind}/{name}"), request));
+        }
+        self.add(Need::Frees(kind, name.to_owned()));
+    }
+
+    /// The probes from which the plan was made have logged in to each server by a new connection.
+    /// The connections between the members may be older than their passwords.
+    fn command(&mut self) {
+        self.add(Need::Untestable("commands in containers"));
+        if self.source.plan.goal.new_primary().is_some() {
+            self.add(Need::Untestable("new logins of members to each other"));
+        }
+    }
+
+    fn scale(&mut self, from: u32, to: u32) {
+        let Some(set) = self.objects.set(self.source.plan.workload.name.as_str()) else {
+            return;
+        };
+        // A dry run does not see the replicas that earlier steps set.
+        let current = set.stored.replicas().unsigned_abs();
+        self.request(Request::Scale { from: current, to });
+
+        for index in (to..from).take(MAX_SCALED_MEMBERS) {
+            self.removable_pod(&set.member(index.into()));
+        }
+        for index in (from..to).take(MAX_SCALED_MEMBERS) {
+            let member = set.member(index.into());
+            for (name, template) in set.claim_templates(&member) {
+                let claim = json!({"metadata": {"name": name}, "spec": template["spec"]});
+                self.add(Need::Takes(Kind::Pvc, claim));
+            }
+            if let Some(pod) = self.next_pod(&member) {
+                // No member is down while an autoscaler adds a node.
+                self.add_with(Need::Room(pod, Place::OwnVolumes), Weight::Advisory);
+            }
+        }
+    }
+
+    fn resize(&mut self, effect: &'a ResizeEffect) {
+        self.request(Request::Resize(effect));
+        if !matches!(effect, ResizeEffect::Recreate(RecreateStage::Replace, _)) {
+            return;
+        }
+        let objects = self.objects;
+        for pod in &objects.pods {
+            if pod.is_owned_by(&self.source.plan.workload.uid)
+                && let Some(objection) = objects.check_not_held(pod.name())
+            {
+                let objection =
+                    objection.requirement("the new StatefulSet would not adopt a terminating pod");
+                self.add(Need::Unmet(Box::new(objection)));
+            }
+        }
+    }
+
+    /// A deleted pod must disappear, unless the plan deals with its hold or its fence.
+    fn removable_pod(&mut self, member: &str) {
+        let plan = self.source.plan;
+        // A failover or a repair relies on the fences of earlier runs.
+        if is_kept_down(plan, member) || ends_outage(plan) {
+            return;
+        }
+        if let Some(objection) = self.objects.check_not_held(member) {
+            self.add_with(Need::Unmet(Box::new(objection)), self.source.weight);
+        }
+    }
+
+    fn hold(&mut self, member: &PodName) {
+        let Some(pod) = self.objects.pod(member.as_str()) else {
+            return;
+        };
+        // A terminating pod takes no new finalizer.
+        if pod.is_terminating() {
+            return;
+        }
+
+        // The kubelet may change the pod before the dry run.
+        let mut patch = hold::patch(pod, self.source.plan);
+        if let Some(metadata) = patch["metadata"].as_object_mut() {
+            metadata.remove("resourceVersion");
+        }
+        self.patch("add a finalizer to", Kind::Pod, pod.name(), patch);
+    }
+
+    fn fence(&mut self, member: &PodName, volumes: &'a [BoundVolume]) {
+        if volumes.is_empty() {
+            self.hold(member);
+
+            // The fence force-deletes a terminating pod, and puts the finalizer on the next one.
+            let pod = self.objects.pod(member.as_str());
+            if pod.is_none_or(|pod| pod.is_terminating() && !hold::is_held(pod)) {
+                self.next_pod(member.as_str());
+            }
+        }
+        for BoundVolume { claim, volume } in volumes {
+            self.set_aside(&claim.name, volume);
+            let patch = json!({"metadata": {"annotations": {FENCE_LABEL: "fenced"}}});
+            self.patch("annotate", Kind::Pvc, &claim.name, patch);
+            self.keeper(&claim.name, volume, Weight::Advisory);
+        }
+    }
+
+    fn set_aside(&mut self, claim: &'a str, volume: &'a ObjectRef) {
+        self.add(Need::Change(
+            rebinding_of(volume),
+            Request::SetAside { claim, volume },
+        ));
+    }
+
+    fn reserve(&mut self, claim: &'a str, volume: &'a ObjectRef) {
+        self.add(Need::Change(
+            rebinding_of(volume),
+            Request::Reserve { claim, volume },
+        ));
+    }
+
+    fn keeper(&mut self, claim: &str, volume: &'a ObjectRef, weight: Weight) {
+        if let Some(claim) = self.objects.claim(claim) {
+            self.add_with(Need::Creation(Creation::Keeper { claim, volume }), weight);
+        }
+    }
+
+    fn rebind(&mut self, rebinding: &'a Rebinding) {
+        for rebound in &rebinding.claims {
+            let name = &rebound.name;
+            if self.objects.claim(name).is_some_and(Pvc::is_terminating) {
+                let objection = Rule::Claim.permanent(format!("pvc/{name} is terminating"));
+                self.add(Need::Unmet(Box::new(objection)));
+            }
+            self.add(Need::LastingVolume(&rebound.to));
+            self.set_aside(name, &rebound.from);
+            self.replace(rebinding.member.as_str(), name, &rebound.to, None);
+
+            // The replacement also waits for the users of the PVC that has the next volume now.
+            let objects = self.objects;
+            for claim in &objects.claims {
+                if claim.volume_name() == rebound.to.name && claim.name() != name.as_str() {
+                    for pod in objects.other_users(claim.name(), rebinding.source.as_str()) {
+                        self.add(Need::EndOfUse(pod, claim.name()));
+                    }
+                }
+            }
+
+            // In a failover, the fence of the failed primary has asked for this keeper already.
+            if rebinding.fenced && !ends_outage(self.source.plan) {
+                self.keeper(name, &rebound.to, Weight::Advisory);
+            }
+        }
+    }
+
+    /// A PVC is deleted, and created again with `volume`.
+    fn replace(
+        &mut self,
+        member: &str,
+        name: &'a str,
+        volume: &'a ObjectRef,
+        change: Option<&'a NewVolume>,
+    ) {
+        self.reserve(name, volume);
+        let Some(old) = self.objects.claim(name) else {
+            return;
+        };
+        if let Some(objection) = check_finalizers(old) {
+            self.add(Need::Unmet(Box::new(objection)));
+        }
+        for pod in self.objects.other_users(name, member) {
+            self.add(Need::EndOfUse(pod, name));
+        }
+
+        self.delete(Kind::Pvc, name);
+        let patch = json!({"metadata": {"finalizers": foreign_finalizers(old)}});
+        self.patch("remove a finalizer from", Kind::Pvc, name, patch);
+        self.add(Need::Creation(Creation::NextClaim {
+            old,
+            volume,
+            change,
+        }));
+    }
+
+    fn prepare(&mut self, relocation: &'a Relocation) {
+        for relocated in &relocation.claims {
+            if let Some(old) = self.objects.claim(&relocated.claim.name) {
+                self.add(Need::Creation(Creation::CopyClaim {
+                    relocation,
+                    relocated,
+                    old,
+                }));
+            }
+        }
+        self.add(Need::Creation(Creation::CopyPod(relocation, Side::Writer)));
+        if !relocation.empty {
+            self.add(Need::Creation(Creation::CopyPod(relocation, Side::Reader)));
+            self.add(Need::FileOwners(relocation));
+        }
+    }
+
+    fn delete_writer(&mut self, relocation: &Relocation) {
+        self.delete(Kind::Pod, &relocation.writer_pod());
+        for relocated in &relocation.claims {
+            self.delete(Kind::Pvc, &relocated.copy_claim_name());
+        }
+    }
+
+    /// The current pod stands in for the next one, which must tolerate the taint of the target.
+    fn tolerate_taint(&mut self, member: &str) {
+        let Some(pod) = self.objects.pod(member) else {
+            return;
+        };
+        let mut tolerations: Vec<Value> = elements(&pod.json()["spec"]["tolerations"])
+            .cloned()
+            .collect();
+        tolerations.push(toleration(
+            &self.source.plan.original_run().relocation_taint(),
+        ));
+        let patch = json!({"spec": {"tolerations": tolerations}});
+        self.patch("add a toleration to", Kind::Pod, pod.name(), patch);
+    }
+
+    /// The controller replaces a deleted pod at once, unless another step keeps the member down.
+    fn restart(&mut self, member: &str) {
+        self.removable_pod(member);
+        let plan = self.source.plan;
+        if is_kept_down(plan, member) || stays_down(plan, member) {
+            return;
+        }
+        if matches!(plan.goal, Goal::Evict { moves: false, .. }) {
+            // Its pod waits until the node is uncordoned.
+            self.next_pod(member);
+        } else if matches!(plan.goal, Goal::Evict { .. } | Goal::Migrate { .. }) {
+            self.start(member, Place::Elsewhere);
+        } else {
+            self.start(member, Place::OwnVolumes);
+        }
+    }
+
+    fn release(&mut self, member: &PodName) {
+        let plan = self.source.plan;
+        let has_pod = self
+            .objects
+            .pod(member.as_str())
+            .is_some_and(|pod| !pod.is_terminating());
+        let keeps_pod = has_pod && !plan.deletes_pod(member);
+        if keeps_pod || stays_down(plan, member.as_str()) {
+            return;
+        }
+        let place = match plan
+            .rebindings()
+            .find(|(_, rebinding)| rebinding.member == *member)
+        {
+            Some((_, rebinding)) => Place::OtherVolumes(rebinding),
+            None => Place::OwnVolumes,
+        };
+        self.start(member.as_str(), place);
+    }
+
+    fn start(&mut self, member: &str, place: Place<'a>) {
+        // After a failover, clients need only the new primary.
+        let plan = self.source.plan;
+        if ends_outage(plan)
+            && plan
+                .goal
+                .new_primary()
+                .is_some_and(|primary| primary.as_str() != member)
+        {
+            self.weight = Weight::Advisory;
+        }
+        if let Some(pod) = self.next_pod(member) {
+            // An autoscaler adds a node only once the pod is pending.
+            let weight = if matches!(place, Place::Elsewhere) {
+                self.weight_of_delay(member)
+            } else {
+                self.weight
+            };
+            self.add_with(Need::Room(pod, place), weight);
+        }
+    }
+
+    /// The weight of an obstacle that usually only delays the next pod. Clients do not wait for a
+    /// replica that only restarts.
+    fn weight_of_delay(&self, member: &str) -> Weight {
+        let plan = self.source.plan;
+        if stops_replica(plan) && !is_kept_down(plan, member) && self.objects.has_several_members()
+        {
+            return Weight::Advisory;
+        }
+        self.weight
+    }
+
+    /// The controller creates a pod for a member. Returns that pod as the scheduler will see it.
+    fn next_pod(&mut self, member: &str) -> Option<Value> {
+        let objects = self.objects;
+        let set = objects.set_of(member)?;
+        if set.stored.is_terminating() {
+            let reason = format!("statefulset/{} is being deleted", set.stored.name());
+            self.add(Need::Unmet(Box::new(Rule::Deleting.permanent(reason))));
+        }
+        if let Some(objection) = objects.check_pod_finalizers(member) {
+            self.add_with(
+                Need::Unmet(Box::new(objection)),
+                self.weight_of_delay(member),
+            );
+        }
+
+        let admitted = objects.admitted_pod(set, member);
+        self.add(Need::NextPod(set.next_pod(member)));
+        self.add(Need::Frees(Kind::Pod, member.to_owned()));
+        self.add(Need::Takes(Kind::Pod, admitted.clone()));
+        self.add(Need::Untestable(
+            "the start of new pods (images, mounts, configuration)",
+        ));
+        Some(admitted)
+    }
+}
+
+fn rebinding_of(volume: &ObjectRef) -> String {
+    format!(
+        "change the claimRef and the reclaim policy of pv/{}",
+        volume.name
+    )
+}
+
+/// Whether a step other than the deletion of its pod decides when a member starts.
+fn is_kept_down(plan: &Plan, member: &str) -> bool {
+    plan.steps().any(|step| {
+        let keeps_down = matches!(
+            step.effect,
+            Effect::Hold { .. }
+                | Effect::Release { .. }
+                | Effect::Fence { .. }
+                | Effect::Relocate { .. }
+        );
+        keeps_down && step.effect.members().contains(&member)
+    })
+}
+
+fn stays_down(plan: &Plan, member: &str) -> bool {
+    plan.left_down
+        .iter()
+        .any(|down| down.pod.as_str() == member)
+}

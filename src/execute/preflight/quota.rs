@@ -1,0 +1,487 @@
+//! Books the pods and PVCs of a plan against the quotas of the namespace, in the order of the plan.
+//!
+//! A dry run cannot do that: it counts a replacement in addition to the object that it replaces,
+//! and does not count the objects of earlier steps.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use k8s_openapi::api::core::v1::{PersistentVolume, Pod, ResourceQuota};
+use serde_json::{Value, json};
+
+use super::Problem;
+use super::admission::{optional_keeper, without_keeper};
+use super::needs::{Demand, Kind, Need};
+use super::objects::{Objects, name_of};
+use super::remaining::{Remaining, Weight};
+use super::usage::{CPU, MEMORY, Usage, format_amount, parse_amount};
+use crate::cluster::{Cluster, Stored};
+use crate::execute::effects::elements;
+use crate::journal::{JournalLocation, Journals};
+use crate::model::{
+    KEEPER_LABEL, Namespace, Objection, PodName, RETAINED_LABEL, Rule, retained_for,
+};
+use crate::phrase::{CommandLine, kubectl, list, text};
+use crate::plan::Plan;
+
+/// A line of the ledger.
+#[derive(Clone)]
+pub(super) enum Entry {
+    /// An object is created, unless one of its name exists.
+    Create {
+        kind: Kind,
+        object: Value,
+        weight: Weight,
+        /// See [`optional_keeper`].
+        keeps: Option<String>,
+    },
+    Delete(Kind, String),
+}
+
+impl Entry {
+    /// The entry of a need, if it has one. `created` is the object of its dry run.
+    pub(super) fn of(demand: &Demand<'_>, created: Option<Value>) -> Option<Self> {
+        if demand.source.is_way_back {
+            return None;
+        }
+        let create = |kind, object| Self::Create {
+            kind,
+            object,
+            weight: demand.weight,
+            keeps: optional_keeper(demand).map(str::to_owned),
+        };
+        match &demand.need {
+            Need::Creation(creation) => Some(create(creation.kind(), created?)),
+            Need::Takes(kind, object) => Some(create(*kind, object.clone())),
+            Need::Frees(kind, name) => Some(Self::Delete(*kind, name.clone())),
+            Need::Change(..)
+            | Need::NextPod(_)
+            | Need::Room(..)
+            | Need::LastingVolume(_)
+            | Need::EndOfUse(..)
+            | Need::FileOwners(_)
+            | Need::Unmet(_)
+            | Need::Untestable(_) => None,
+        }
+    }
+}
+
+/// Reads the quotas, and reports those that are too small.
+pub(super) async fn check(
+    cluster: &Cluster,
+    plan: &Plan,
+    objects: &Objects,
+    entries: &[Entry],
+) -> Vec<(Problem, Weight)> {
+    let weights = entries.iter().filter_map(|entry| match entry {
+        Entry::Create { weight, .. } => Some(*weight),
+        Entry::Delete(..) => None,
+    });
+    let Some(weight) = weights.max() else {
+        return Vec::new();
+    };
+    let namespace = &objects.namespace;
+    let quotas = match cluster.namespaced::<ResourceQuota>(namespace).list().await {
+        Ok(quotas) => quotas,
+        Err(error) => return vec![(Problem::unread(plan, "quotas", &error), weight)],
+    };
+
+    let mut problems = Vec::new();
+    let mut ledger = Ledger::default();
+    for quota in &quotas {
+        if let Some(limits) = Limit::all_of(quota.json()) {
+            ledger.limits.extend(limits);
+        } else {
+            let subject = format!(
+                "resourcequota/{} (its scope is not supported)",
+                quota.name()
+            );
+            problems.push((Problem::Skipped(subject), weight));
+        }
+    }
+    for pod in &objects.pods {
+        ledger.objects.insert((Kind::Pod, pod.name()), pod.json());
+    }
+    for claim in &objects.claims {
+        ledger
+            .objects
+            .insert((Kind::Pvc, claim.name()), claim.json());
+    }
+
+    if let Ok(warnings) = ledger.clone().book(entries) {
+        for warning in warnings {
+            problems.push((warning.into(), Weight::Advisory));
+        }
+        return problems;
+    }
+
+    let mut after_cleanup = cleanup_entries(cluster, plan, objects).await;
+    after_cleanup.extend_from_slice(entries);
+    let cleanup_is_enough = ledger.clone().book(&after_cleanup).is_ok();
+    let too_small = ledger.too_small(entries);
+    for limits in too_small.chunk_by(|left, right| left.quota == right.quota) {
+        let mut fix = text!("raise the quota: {}", raise_command(limits, namespace));
+        if cleanup_is_enough {
+            let cleanup = kubectl(
+                "stateful cleanup {} -n {}",
+                &[&plan.workload.name, namespace],
+            );
+            fix = text!(
+                "delete the volumes that earlier runs have kept with {}, or {}",
+                cleanup,
+                fix
+            );
+        }
+        problems.push((shortage(limits).fix(fix).into(), Weight::Required));
+    }
+    problems
+}
+
+/// Reports the quotas that have no room for the journal of an undo, without which that undo could
+/// not end a pause. The journals may be in a namespace of their own.
+pub(super) async fn check_journals(
+    journals: &Journals<'_>,
+    runs: &[Remaining<'_>],
+) -> Vec<Problem> {
+    if journals.location == JournalLocation::Local {
+        return Vec::new();
+    }
+    if !runs.iter().any(Remaining::needs_undo_journal) {
+        return Vec::new();
+    }
+    // Each run has a `ConfigMap`, and so has the undo.
+    let count = runs.len() as u64 + 1;
+
+    let namespace = journals.storage_namespace();
+    let api = journals.cluster.namespaced::<ResourceQuota>(&namespace);
+    let quotas = match api.list().await {
+        Ok(quotas) => quotas,
+        Err(error) => return vec![Problem::unanswered("quotas", &error)],
+    };
+
+    let mut problems = Vec::new();
+    for quota in &quotas {
+        let mut too_small = Vec::new();
+        for mut limit in Limit::all_of(quota.json()).unwrap_or_default() {
+            limit.needed = limit.used.saturating_add(count);
+            if matches!(limit.resource.as_str(), "configmaps" | "count/configmaps")
+                && limit.needed > limit.hard
+            {
+                too_small.push(limit);
+            }
+        }
+        if too_small.is_empty() {
+            continue;
+        }
+        let objection = shortage(&too_small)
+            .requirement("each run and its undo need a ConfigMap for their journals")
+            .fix(text!(
+                "keep them only on this machine with --journal local, or raise the quota: {}",
+                raise_command(&too_small, &namespace)
+            ));
+        problems.push(objection.into());
+    }
+    problems
+}
+
+/// The deletions of the keeper PVCs that `cleanup` would make. It leaves those of a fence, and
+/// is refused as a whole if a member with an old volume is not ready, such as a fenced one.
+async fn cleanup_entries(cluster: &Cluster, plan: &Plan, objects: &Objects) -> Vec<Entry> {
+    let Some(set) = objects.set(plan.workload.name.as_str()) else {
+        return Vec::new();
+    };
+    let member_of = |label: &str| {
+        (0..set.stored.replicas())
+            .map(|index| PodName(set.member(index.into())))
+            .find(|member| label == retained_for(&objects.namespace, member))
+    };
+
+    let volumes = cluster.cluster_scoped::<PersistentVolume>();
+    let mut entries = Vec::new();
+    for claim in &objects.claims {
+        if claim.label(KEEPER_LABEL).is_some()
+            && let Ok(volume) = volumes.get(claim.volume_name()).await
+            && let Some(member) = volume.label(RETAINED_LABEL).and_then(member_of)
+        {
+            if !objects
+                .pod(member.as_str())
+                .is_some_and(Stored::<Pod>::is_ready)
+            {
+                return Vec::new();
+            }
+            entries.push(Entry::Delete(Kind::Pvc, claim.name().to_owned()));
+        }
+    }
+    entries
+}
+
+/// The objection for limits of one quota. It is transient, because the usage of a quota lags behind
+/// the deletions of an earlier run.
+fn shortage(limits: &[Limit]) -> Objection {
+    let mut amounts = Vec::new();
+    for limit in limits {
+        let resource = &limit.resource;
+        let needed = format_amount(resource, limit.needed);
+        let hard = format_amount(resource, limit.hard);
+        amounts.push(format!("{resource} {needed} (limit {hard})"));
+    }
+    Rule::Quota.transient(format!(
+        "the plan would exceed resourcequota/{}: {}",
+        limits[0].quota,
+        list(&amounts)
+    ))
+}
+
+fn raise_command(limits: &[Limit], namespace: &Namespace) -> CommandLine {
+    let mut words = vec![limits[0].quota.clone(), namespace.to_string()];
+    for limit in limits {
+        words.push(limit.resource.clone());
+        words.push(format_amount(&limit.resource, limit.needed));
+    }
+    let names: Vec<&dyn Display> = words.iter().map(|word| word as &dyn Display).collect();
+
+    let fields = [r#""{}":"{}""#].repeat(limits.len()).join(",");
+    let start = r#"patch resourcequota {} -n {} --type merge -p '{"spec":{"hard":{"#;
+    kubectl(&[start, fields.as_str(), "}}}'"].concat(), &names)
+}
+
+/// One resource of one quota.
+#[derive(Clone)]
+struct Limit {
+    quota: String,
+    /// The expressions of its scope selector.
+    scopes: Vec<Value>,
+    resource: String,
+    used: u64,
+    hard: u64,
+    /// The limit that the ledger applies: `hard`, until the plan is found to need more.
+    needed: u64,
+}
+
+impl Limit {
+    /// The limits in the status of a quota, which admission enforces; `None` if it is unknown which
+    /// objects they apply to.
+    fn all_of(quota: &Value) -> Option<Vec<Self>> {
+        let spec = &quota["spec"];
+        let mut scopes: Vec<Value> = elements(&spec["scopeSelector"]["matchExpressions"])
+            .cloned()
+            .collect();
+        for name in elements(&spec["scopes"]) {
+            scopes.push(json!({"scopeName": name, "operator": "Exists"}));
+        }
+        if scopes
+            .iter()
+            .any(|scope| is_in_scope(&Value::Null, scope).is_none())
+        {
+            return None;
+        }
+
+        let status = &quota["status"];
+        let mut limits = Vec::new();
+        for (resource, value) in status["hard"].as_object().into_iter().flatten() {
+            let hard = parse_amount(resource, value);
+            limits.push(Self {
+                quota: name_of(quota).to_owned(),
+                scopes: scopes.clone(),
+                resource: resource.clone(),
+                used: parse_amount(resource, &status["used"][resource]),
+                hard,
+                needed: hard,
+            });
+        }
+        Some(limits)
+    }
+
+    fn amount_of(&self, kind: Kind, object: &Value) -> u64 {
+        let applies = self
+            .scopes
+            .iter()
+            .all(|scope| kind == Kind::Pod && is_in_scope(object, scope) == Some(true));
+        if applies {
+            Usage::of(kind, object).get(&self.resource)
+        } else {
+            0
+        }
+    }
+}
+
+/// Whether a pod is in the scope of a quota; `None` for a scope that is not supported.
+/// <https://kubernetes.io/docs/concepts/policy/resource-quotas/#quota-scopes>
+fn is_in_scope(pod: &Value, scope: &Value) -> Option<bool> {
+    let usage = Usage::of(Kind::Pod, pod);
+    let is_best_effort = usage.get(CPU) == 0 && usage.get(MEMORY) == 0;
+    let has_deadline = pod["spec"]["activeDeadlineSeconds"].is_number();
+    let class = &pod["spec"]["priorityClassName"];
+    let is_listed = elements(&scope["values"]).any(|value| value == class);
+    match (scope["scopeName"].as_str()?, scope["operator"].as_str()?) {
+        ("Terminating", _) => Some(has_deadline),
+        ("NotTerminating", _) => Some(!has_deadline),
+        ("BestEffort", _) => Some(is_best_effort),
+        ("NotBestEffort", _) => Some(!is_best_effort),
+        ("PriorityClass", "In") => Some(is_listed),
+        ("PriorityClass", "NotIn") => Some(!is_listed),
+        ("PriorityClass", "Exists") => Some(class.is_string()),
+        ("PriorityClass", "DoesNotExist") => Some(class.is_null()),
+        _ => None,
+    }
+}
+
+/// The limits, and the objects that count against them. No I/O.
+#[derive(Clone, Default)]
+struct Ledger<'a> {
+    limits: Vec<Limit>,
+    objects: BTreeMap<(Kind, &'a str), &'a Value>,
+}
+
+/// A limit that an object would exceed.
+#[derive(Debug)]
+struct Excess {
+    /// The position of the limit in the ledger.
+    index: usize,
+    /// The usage with the object.
+    total: u64,
+}
+
+impl<'a> Ledger<'a> {
+    /// Books all entries. Returns a warning for each advisory object that does not fit, and fails
+    /// at the first required one.
+    fn book(mut self, entries: &'a [Entry]) -> Result<Vec<Objection>, Excess> {
+        let mut warnings = Vec::new();
+        for entry in entries {
+            match entry {
+                Entry::Delete(kind, name) => self.delete(*kind, name),
+                Entry::Create {
+                    kind,
+                    object,
+                    weight,
+                    keeps,
+                } => {
+                    let Err(excess) = self.create(*kind, object) else {
+                        continue;
+                    };
+                    if *weight == Weight::Required {
+                        return Err(excess);
+                    }
+                    let Limit {
+                        quota, resource, ..
+                    } = &self.limits[excess.index];
+                    let why = format!("resourcequota/{quota} is full ({resource})");
+                    let name = name_of(object);
+                    warnings.push(match keeps {
+                        Some(volume) => without_keeper(volume, &why),
+                        None => {
+                            Rule::Quota.transient(format!("{kind}/{name} cannot be created: {why}"))
+                        }
+                    });
+                }
+            }
+        }
+        Ok(warnings)
+    }
+
+    /// The limits that must be raised. A raised limit may admit a keeper PVC that takes the new
+    /// room, so the entries are booked again after each raise. A limit never grows beyond the sum
+    /// of all entries, which ends the loop.
+    fn too_small(mut self, entries: &'a [Entry]) -> Vec<Limit> {
+        while let Err(excess) = self.clone().book(entries) {
+            self.limits[excess.index].needed = excess.total;
+        }
+        self.limits.retain(|limit| limit.needed > limit.hard);
+        self.limits
+    }
+
+    fn create(&mut self, kind: Kind, object: &'a Value) -> Result<(), Excess> {
+        let key = (kind, name_of(object));
+        if self.objects.contains_key(&key) {
+            return Ok(());
+        }
+        for (index, limit) in self.limits.iter().enumerate() {
+            let amount = limit.amount_of(kind, object);
+            let total = limit.used.saturating_add(amount);
+            if amount > 0 && total > limit.needed {
+                return Err(Excess { index, total });
+            }
+        }
+
+        for limit in &mut self.limits {
+            limit.used = limit.used.saturating_add(limit.amount_of(kind, object));
+        }
+        self.objects.insert(key, object);
+        Ok(())
+    }
+
+    fn delete(&mut self, kind: Kind, name: &'a str) {
+        let Some(object) = self.objects.remove(&(kind, name)) else {
+            return;
+        };
+        for limit in &mut self.limits {
+            limit.used = limit.used.saturating_sub(limit.amount_of(kind, object));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named(name: &str) -> Value {
+        json!({"metadata": {"name": name}})
+    }
+
+    fn create(name: &str, weight: Weight) -> Entry {
+        Entry::Create {
+            kind: Kind::Pvc,
+            object: named(name),
+            weight,
+            keeps: None,
+        }
+    }
+
+    /// The limit that the entries need if `hard` is too small. Three PVCs exist, such as `data`.
+    fn needed(hard: &str, entries: &[Entry]) -> Option<u64> {
+        let quota = json!({"status": {
+            "hard": {"persistentvolumeclaims": hard, "pods": "1"},
+            "used": {"persistentvolumeclaims": "3", "pods": "3"},
+        }});
+        let data = named("data");
+        let ledger = Ledger {
+            limits: Limit::all_of(&quota).unwrap_or_default(),
+            objects: BTreeMap::from([((Kind::Pvc, "data"), &data)]),
+        };
+        ledger.too_small(entries).pop().map(|limit| limit.needed)
+    }
+
+    #[test]
+    fn a_replacement_fits_a_full_quota_but_not_an_exceeded_one() {
+        let replacement = [
+            create("keeper", Weight::Advisory),
+            Entry::Delete(Kind::Pvc, "data".to_owned()),
+            create("data", Weight::Required),
+        ];
+        assert_eq!(needed("3", &replacement), None);
+        assert_eq!(needed("2", &replacement), Some(3));
+    }
+
+    #[test]
+    fn a_raised_limit_also_has_room_for_the_keeper_that_it_admits() {
+        let entries = [
+            create("keeper", Weight::Advisory),
+            create("copy", Weight::Required),
+        ];
+        assert_eq!(needed("3", &entries), Some(5));
+    }
+
+    #[test]
+    fn a_quota_counts_only_the_pods_in_its_scope() {
+        let scope = json!({"scopeName": "PriorityClass", "operator": "In", "values": ["high"]});
+        let quota = json!({
+            "spec": {"scopeSelector": {"matchExpressions": [scope]}},
+            "status": {"hard": {"pods": "0"}},
+        });
+        let limits = Limit::all_of(&quota).unwrap();
+        for (class, amount) in [("high", 1), ("low", 0)] {
+            let pod = json!({"spec": {"priorityClassName": class}});
+            assert_eq!(limits[0].amount_of(Kind::Pod, &pod), amount);
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Which effects a preflight covers, when it runs, and which obstacles refuse a plan. No I/O.
+
+use crate::model::Rule;
+use crate::plan::{
+    Check, Effect, Goal, OnFailure, Plan, PlannedState, Progress, Run, RunStatus, SafeTo, Undo,
+};
+
+/// The consequence of an obstacle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Weight {
+    /// The obstacle is only shown.
+    Advisory,
+    /// The plan is refused.
+    Required,
+}
+
+/// The steps of a plan that have not run yet.
+#[derive(Clone, Copy)]
+pub(crate) struct Remaining<'p> {
+    pub(crate) plan: &'p Plan,
+    first: usize,
+    weight: Weight,
+    has_journal: bool,
+}
+
+/// An effect that may be sent.
+#[derive(Clone, Copy)]
+pub(super) struct Upcoming<'p> {
+    pub(super) plan: &'p Plan,
+    pub(super) effect: &'p Effect,
+    pub(super) weight: Weight,
+    /// Whether only an undo sends it.
+    pub(super) is_way_back: bool,
+}
+
+impl<'p> Remaining<'p> {
+    /// A plan that has not started.
+    pub(crate) fn all(plan: &'p Plan) -> Self {
+        Self {
+            has_journal: false,
+            ..Self::starting_at(plan, 0)
+        }
+    }
+
+    pub(in crate::execute) fn starting_at(plan: &'p Plan, first: usize) -> Self {
+        Self {
+            plan,
+            first,
+            weight: Weight::Required,
+            has_journal: true,
+        }
+    }
+
+    /// A run that is resumed. If it has left something down, nothing may keep it from continuing.
+    pub(crate) fn of_resume(run: &'p Run) -> Self {
+        let plan = &run.plan;
+        let first = (0..plan.step_count())
+            .take_while(|index| run.progress(*index) == Progress::Done)
+            .count();
+        let has_stopped =
+            first_stop(plan).is_some_and(|index| run.progress(index) != Progress::Waiting);
+        // A resize may have deleted the StatefulSet, and a voter may count without having a pod.
+        let is_half_done = matches!(
+            plan.goal,
+            Goal::Undo { .. } | Goal::Resize(_) | Goal::ScaleUp { .. } | Goal::ScaleDown { .. }
+        );
+        let weight = if has_stopped || is_half_done || ends_outage(plan) {
+            Weight::Advisory
+        } else {
+            Weight::Required
+        };
+        Self {
+            plan,
+            first,
+            weight,
+            has_journal: true,
+        }
+    }
+
+    /// The undo of a run. It can be refused only if that run has left no member down.
+    pub(crate) fn of_undo(undo: &'p Plan, run: &Run) -> Self {
+        let may_have_left_down = run.status() != RunStatus::Finished
+            || ends_outage(&run.plan)
+            || matches!(run.plan.goal, Goal::ScaleDown { .. });
+        let weight = if may_have_left_down {
+            Weight::Advisory
+        } else {
+            Weight::Required
+        };
+        Self {
+            plan: undo,
+            first: 0,
+            weight,
+            has_journal: false,
+        }
+    }
+
+    /// Whether any obstacle can refuse these steps.
+    pub(crate) fn can_be_refused(&self) -> bool {
+        self.weight == Weight::Required
+    }
+
+    /// Whether these steps are refused if the preflight itself fails.
+    pub(crate) fn needs_answers(&self) -> bool {
+        self.can_be_refused() && !ends_outage(self.plan)
+    }
+
+    /// Whether this is a new run that starts a pause, which an undo may have to end.
+    pub(super) fn needs_undo_journal(&self) -> bool {
+        !self.has_journal
+            && self.plan.has_pause()
+            && !ends_outage(self.plan)
+            && !matches!(self.plan.goal, Goal::Undo { .. })
+    }
+
+    /// The effects in their order, and then those of the way back.
+    pub(super) fn effects(&self) -> Vec<Upcoming<'p>> {
+        let plan = self.plan;
+        let mut effects = Vec::new();
+        let mut way_back = Vec::new();
+        for (index, step) in plan.steps().enumerate().skip(self.first) {
+            let weight = if ends_outage(plan) && !precedes_writes(plan, index, &step.effect) {
+                Weight::Advisory
+            } else {
+                self.weight
+            };
+            effects.push(Upcoming {
+                plan,
+                effect: &step.effect,
+                weight,
+                is_way_back: false,
+            });
+            if let Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } = &step.undo
+            {
+                way_back.push(&reversal.effect);
+            }
+        }
+
+        // An undo is never undone, and the way back from a failover leads to its outage.
+        if ends_outage(plan) || matches!(plan.goal, Goal::Undo { .. }) {
+            return effects;
+        }
+        for (steps, phase) in plan.numbered_phases() {
+            if steps.start >= self.first {
+                way_back.extend(phase.undo.way_back.iter().map(|step| &step.effect));
+            }
+        }
+        for effect in way_back {
+            effects.push(Upcoming {
+                plan,
+                effect,
+                weight: self.weight,
+                is_way_back: true,
+            });
+        }
+        effects
+    }
+}
+
+/// Whether a plan is a failover, a repair or a recovery.
+pub(super) fn ends_outage(plan: &Plan) -> bool {
+    matches!(
+        plan.goal,
+        Goal::Promote { failover: true, .. }
+            | Goal::Promote { from: None, .. }
+            | Goal::Exchange { failover: true, .. }
+            | Goal::ReadPositions
+            | Goal::Recover { .. }
+    )
+}
+
+/// Whether a plan restarts or moves one member, and does not take it for the primary.
+pub(super) fn stops_replica(plan: &Plan) -> bool {
+    if matches!(plan.goal, Goal::Migrate { .. }) {
+        return plan
+            .phases
+            .iter()
+            .all(|phase| phase.undo.restores.is_none())
+            && plan
+                .accepted
+                .iter()
+                .all(|accepted| accepted.rule != Rule::Primary);
+    }
+    plan.steps().flat_map(|step| &step.requires).any(|check| {
+        matches!(
+            check,
+            Check::Safe(SafeTo::Restart { state, .. } | SafeTo::Evict { state, .. })
+                if *state != PlannedState::Primary
+        )
+    })
+}
+
+/// Whether clients can write only after a step of a plan that [`ends_outage`].
+fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
+    let rejoining = plan.span(|phase| phase.on_failure == OnFailure::Conclude);
+    if rejoining.is_some_and(|steps| index >= *steps.start()) {
+        return false;
+    }
+    if effect.redirects_clients() {
+        return true;
+    }
+    if let Some(downtime) = plan.downtime() {
+        return index <= *downtime.end();
+    }
+    if matches!(plan.goal, Goal::Promote { .. })
+        && let Some(promotion) = plan.point_of_no_return()
+    {
+        return index <= promotion;
+    }
+    true
+}
+
+/// The first step that takes a member out of service, or pauses writes.
+fn first_stop(plan: &Plan) -> Option<usize> {
+    // The steps of the engine before the eviction may drain the member.
+    if matches!(plan.goal, Goal::Restart { .. } | Goal::Evict { .. }) {
+        return Some(0);
+    }
+    let deletion = plan
+        .steps()
+        .position(|step| matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. }));
+    let pause = plan.downtime().map(|steps| *steps.start());
+    deletion.into_iter().chain(pause).min()
+}
+
+/// The step before which the executor repeats the preflight: the last one at which the run can end
+/// without harm. `None` if the plan stops nothing, or if an outage has begun before it.
+pub(in crate::execute) fn checkpoint(plan: &Plan) -> Option<usize> {
+    if ends_outage(plan) || matches!(plan.goal, Goal::Undo { .. }) {
+        return None;
+    }
+
+    let mut index = first_stop(plan)?;
+    // A run that ended after a hold would leave a member that cannot be restarted.
+    if let Some(hold) = plan
+        .steps()
+        .position(|step| matches!(step.effect, Effect::Hold { .. }))
+    {
+        index = index.min(hold);
+    }
+    if let Some(irreversible) = plan.point_of_no_return() {
+        index = index.min(irreversible);
+    }
+    if let Some(batch) = plan.span(|phase| phase.is_batch) {
+        index = index.min(*batch.start());
+    }
+    Some(index)
+}

@@ -1,0 +1,324 @@
+//! Whether a node has the CPU and the memory for the next pod of a member. The planner has checked
+//! the other rules of the scheduler.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::Problem;
+use super::needs::{Demand, Kind, Need, Place};
+use super::objects::{Objects, claim_names, name_of};
+use super::remaining::Weight;
+use super::usage::{CPU, MEMORY, Usage, format_amount};
+use crate::analyze::facts::scheduling::{Conflict, conflicts};
+use crate::cluster::{Cluster, Pvc, Stored};
+use crate::execute::{ExecutionTarget, LiveCluster};
+use crate::model::{Node, PodName, Resource, Rule, Snapshot};
+use crate::phrase::{bytes, few};
+use crate::plan::{Plan, RequiredReads};
+
+/// The most nodes whose pods are listed for one member.
+const MAX_NODES: usize = 20;
+
+const SUBJECT: &str = "free CPU and memory on the nodes";
+
+/// Reports the members for which no node has room.
+pub(super) async fn check(
+    cluster: &Cluster,
+    objects: &Objects,
+    demands: &[Demand<'_>],
+    now: fn() -> jiff::Timestamp,
+) -> Vec<(Problem, Weight)> {
+    let needs_room =
+        |demand: &&Demand<'_>| matches!(&demand.need, Need::Room(pod, _) if has_requests(pod));
+    let Some(gravest) = demands
+        .iter()
+        .filter(needs_room)
+        .max_by_key(|demand| demand.weight)
+    else {
+        return Vec::new();
+    };
+    let reads = RequiredReads {
+        pods: true,
+        volumes: true,
+        every_node: true,
+        ..RequiredReads::default()
+    };
+    let plan = gravest.source.plan;
+    let target = LiveCluster::new(cluster, plan, now);
+    let snapshot = match Box::pin(target.observe(reads)).await {
+        Ok(snapshot) => snapshot,
+        Err(error) => return vec![(Problem::unread(plan, SUBJECT, &error), gravest.weight)],
+    };
+
+    // Each run of a sequence was planned from the present state, so it is checked against that.
+    let mut problems = Vec::new();
+    for run in demands.chunk_by(|left, right| std::ptr::eq(left.source.plan, right.source.plan)) {
+        let mut scheduler = Scheduler {
+            cluster,
+            objects,
+            plan: run[0].source.plan,
+            snapshot: &snapshot,
+            stopped: BTreeSet::new(),
+            placed: Vec::new(),
+        };
+        for demand in run {
+            if let Need::Frees(Kind::Pod, name) = &demand.need {
+                scheduler.stop(name);
+            } else if let Need::Room(pod, place) = &demand.need
+                && has_requests(pod)
+            {
+                match scheduler.find_node(pod, *place).await {
+                    Ok(node) => scheduler.placed.push((node, pod)),
+                    Err(problem) => problems.push((problem, demand.weight)),
+                }
+            }
+        }
+    }
+    problems
+}
+
+/// Follows the pods of one run.
+struct Scheduler<'a> {
+    cluster: &'a Cluster,
+    objects: &'a Objects,
+    plan: &'a Plan,
+    snapshot: &'a Snapshot,
+    /// The pods that earlier steps have ended.
+    stopped: BTreeSet<PodName>,
+    /// The pods that earlier steps have started, each with its node.
+    placed: Vec<(String, &'a Value)>,
+}
+
+impl Scheduler<'_> {
+    fn stop(&mut self, name: &str) {
+        self.stopped.insert(name.into());
+        self.placed.retain(|(_, pod)| name_of(pod) != name);
+    }
+
+    async fn find_node(&self, pod: &Value, place: Place<'_>) -> Result<String, Problem> {
+        let member = name_of(pod);
+        let candidates = self.candidates(pod, place);
+        if let Some(gap) = self
+            .snapshot
+            .gap(Resource::Nodes)
+            .or(self.snapshot.gap(Resource::Volumes))
+        {
+            if matches!(place, Place::OwnVolumes)
+                && let Some(node) = self.node_of(member)
+                && self.takes_vacated_place(pod, node)
+            {
+                return Ok(node.to_owned());
+            }
+            return Err(Problem::Skipped(format!("{SUBJECT} ({gap})")));
+        }
+
+        // The usual case needs no permission to list the pods of other namespaces.
+        if let Some(node) = candidates
+            .iter()
+            .find(|node| self.takes_vacated_place(pod, &node.meta.name))
+        {
+            return Ok(node.meta.name.clone());
+        }
+
+        let mut shortages = Vec::new();
+        for node in candidates.iter().take(MAX_NODES) {
+            let name = &node.meta.name;
+            let listed = self
+                .cluster
+                .pods_on(name)
+                .await
+                .map_err(|error| Problem::unread(self.plan, SUBJECT, &error))?;
+            let mut neighbours: Vec<&Value> = Vec::new();
+            for other in &listed {
+                let is_here =
+                    other.metadata.namespace.as_deref() == Some(self.objects.namespace.as_str());
+                let is_stopped = is_here && self.stopped.contains(&PodName::from(other.name()));
+                if !is_stopped && !other.is_terminating() {
+                    neighbours.push(other.json());
+                }
+            }
+            neighbours.extend(self.placed_on(name));
+            match shortage(pod, node, &neighbours) {
+                Some(why) => shortages.push(why),
+                None => return Ok(name.clone()),
+            }
+        }
+
+        let skipped = |why: &str| Problem::Skipped(format!("room for {member} ({why})"));
+        if candidates.is_empty() {
+            return Err(skipped("no node can run it now"));
+        }
+        if candidates.len() > MAX_NODES {
+            return Err(skipped(&format!("the first {MAX_NODES} nodes are full")));
+        }
+        // Only admission turns a class into the priority that decides about preemption.
+        let spec = &pod["spec"];
+        if spec["priorityClassName"].is_string() && spec["priority"].is_null() {
+            return Err(skipped("it would have to preempt other pods"));
+        }
+        let objection = Rule::Room
+            .permanent(format!("{member} would stay Pending: {}", few(&shortages)))
+            .about(member.into())
+            .fix(
+                "move other pods away; an override is safe only if an autoscaler adds a node that \
+                 reaches the volumes",
+            );
+        Err(objection.into())
+    }
+
+    fn node_of(&self, member: &str) -> Option<&str> {
+        self.objects.pod(member).and_then(Stored::node)
+    }
+
+    fn placed_on(&self, node: &str) -> Vec<&Value> {
+        self.placed
+            .iter()
+            .filter(|(name, _)| name == node)
+            .map(|(_, pod)| *pod)
+            .collect()
+    }
+
+    /// Whether the run has freed as much on a node as the pod requests.
+    fn takes_vacated_place(&self, pod: &Value, node: &str) -> bool {
+        let mut vacated = Vec::new();
+        for name in &self.stopped {
+            if let Some(stopped) = self.objects.pod(name.as_str())
+                && stopped.node() == Some(node)
+            {
+                vacated.push(stopped.json());
+            }
+        }
+        let mut taking = self.placed_on(node);
+        taking.push(pod);
+        [CPU, MEMORY]
+            .into_iter()
+            .all(|resource| requested(&taking, resource) <= requested(&vacated, resource))
+    }
+
+    /// The nodes on which a pod could run if they had room.
+    fn candidates(&self, pod: &Value, place: Place<'_>) -> Vec<&Node> {
+        let snapshot = self.snapshot;
+        if let Place::Node(name) = place {
+            return snapshot
+                .nodes
+                .iter()
+                .filter(|node| node.meta.name == name)
+                .collect();
+        }
+        let member = name_of(pod);
+        let Some(set) = snapshot
+            .workloads
+            .iter()
+            .find(|set| set.ordinal_of(member).is_some())
+        else {
+            return Vec::new();
+        };
+
+        let mut volumes = Vec::new();
+        for claim in claim_names(pod) {
+            let mut name = self.objects.claim(claim).map(Pvc::volume_name);
+            if let Place::OtherVolumes(rebinding) = place
+                && let Some(rebound) = rebinding
+                    .claims
+                    .iter()
+                    .find(|rebound| rebound.name == claim)
+            {
+                name = Some(rebound.to.name.as_str());
+            }
+            volumes.extend(
+                snapshot
+                    .volumes
+                    .iter()
+                    .find(|volume| Some(volume.meta.name.as_str()) == name),
+            );
+        }
+
+        let leaving: Vec<&PodName> = self.stopped.iter().collect();
+        let mut found = Vec::new();
+        for node in &snapshot.nodes {
+            let is_left = matches!(place, Place::Elsewhere)
+                && self.node_of(member) == Some(node.meta.name.as_str());
+            if is_left || !volumes.iter().all(|volume| volume.is_accessible_from(node)) {
+                continue;
+            }
+            if conflicts(snapshot, set, node, &leaving)
+                .iter()
+                .all(|conflict| matches!(conflict, Conflict::TooSmall(_)))
+            {
+                found.push(node);
+            }
+        }
+        found
+    }
+}
+
+fn has_requests(pod: &Value) -> bool {
+    requested(&[pod], CPU) > 0 || requested(&[pod], MEMORY) > 0
+}
+
+fn requested(pods: &[&Value], resource: &str) -> u64 {
+    pods.iter()
+        .map(|pod| Usage::of(Kind::Pod, pod).get(resource))
+        .fold(0, u64::saturating_add)
+}
+
+/// Describes the resource of which a node has too little for a pod, even after preemption.
+/// <https://kubernetes.io/docs/concepts/scheduling-eviction/pod-priority-preemption/>
+fn shortage(pod: &Value, node: &Node, neighbours: &[&Value]) -> Option<String> {
+    let priority = |pod: &Value| pod["spec"]["priority"].as_i64().unwrap_or(0);
+    let mut staying = neighbours.to_vec();
+    if pod["spec"]["preemptionPolicy"] != "Never" {
+        staying.retain(|other| priority(other) >= priority(pod));
+    }
+
+    let name = &node.meta.name;
+    for (resource, allocatable) in [
+        (CPU, node.allocatable.millicores),
+        (MEMORY, node.allocatable.memory_bytes),
+    ] {
+        let Some(allocatable) = allocatable else {
+            continue;
+        };
+        let free = allocatable.saturating_sub(requested(&staying, resource));
+        let needed = requested(&[pod], resource);
+        if needed > free {
+            let free = if resource == CPU {
+                format!("{free}m CPU")
+            } else {
+                format!("{} of memory", bytes(free))
+            };
+            let needed = format_amount(resource, needed);
+            return Some(format!("node/{name} has {free} free ({needed} requested)"));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod(priority: i32) -> Value {
+        let container = json!({"resources": {"requests": {"cpu": "600m"}}});
+        json!({"spec": {"priority": priority, "containers": [container]}})
+    }
+
+    #[test]
+    fn pods_that_have_ended_or_can_be_preempted_take_no_room() {
+        let mut node = Node::default();
+        node.allocatable.millicores = Some(1000);
+        assert!(shortage(&pod(0), &node, &[&pod(0)]).is_some());
+        assert!(shortage(&pod(1), &node, &[&pod(0)]).is_none());
+
+        let mut patient = pod(1);
+        patient["spec"]["preemptionPolicy"] = json!("Never");
+        assert!(shortage(&patient, &node, &[&pod(0)]).is_some());
+
+        let mut ended = pod(0);
+        ended["status"] = json!({"phase": "Succeeded"});
+        assert!(shortage(&pod(0), &node, &[&ended]).is_none());
+    }
+}

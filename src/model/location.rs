@@ -1,0 +1,107 @@
+//! Where a PV has its data.
+//!
+//! Some provisioners name a directory after its PVC, as nfs-subdir and local-path do with
+//! `pathPattern`. A new PVC of that name then gets the same directory, even if another PV uses it.
+//! <https://github.com/rancher/local-path-provisioner#storage-classes>
+
+use super::{Volume, copy_claim_name};
+
+impl Volume {
+    /// Whether another PV refers to the same directory or disk.
+    pub fn shares_location_with(&self, other: &Self) -> bool {
+        // Hand-written PVs often repeat a hostPath that each node has for itself, or an export
+        // that their pods divide with `subPath`.
+        if self.is_static && other.is_static && self.node_terms.is_empty() {
+            return false;
+        }
+        !self.location.is_empty()
+            && self.meta.name != other.meta.name
+            && self.location == other.location
+            && self.driver() == other.driver()
+            && self.node_terms == other.node_terms
+    }
+
+    /// Whether its provisioner would give its location to a new PVC of this name, in the namespace
+    /// of its own PVC.
+    pub fn is_named_after(&self, claim: &str) -> bool {
+        // The name of a provisioned PV has the uid of its first PVC, which no other PVC gets.
+        let unique = self.meta.name.trim_start_matches("pvc-");
+        if self.is_static || self.location.contains(unique) {
+            return false;
+        }
+
+        // The location may have the name only as part of a longer one: `wal-data-db-0`.
+        if let Some(own) = &self.claim
+            && own.name.as_str() != claim
+            && has_name(own.name.as_str(), claim)
+            && has_name(&self.location, own.name.as_str())
+        {
+            return false;
+        }
+        has_name(&self.location, claim) && !has_name(&self.location, &copy_claim_name(claim))
+    }
+}
+
+/// Whether a text has a name without a letter or digit on either side.
+fn has_name(text: &str, name: &str) -> bool {
+    text.match_indices(name).any(|(start, _)| {
+        !text[..start].ends_with(char::is_alphanumeric)
+            && !text[start + name.len()..].starts_with(char::is_alphanumeric)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::{ClaimReference, Meta, NodeTerm, Volume};
+
+    fn volume(name: &str, claim: &str, location: &str) -> Volume {
+        Volume {
+            meta: Meta {
+                name: name.to_owned(),
+                ..Meta::default()
+            },
+            claim: Some(ClaimReference {
+                name: claim.into(),
+                ..ClaimReference::default()
+            }),
+            location: location.to_owned(),
+            ..Volume::default()
+        }
+    }
+
+    #[test]
+    fn only_a_location_that_a_new_pvc_would_get_is_named_after_it() {
+        for (own, location, expected) in [
+            ("data-db-1", "/srv/shop/data-db-1", true),
+            ("data-db-0", "nas:/export/shop-data-db-1", true),
+            ("data-db-1", "/opt/pvc-7f3a_shop_data-db-1", false),
+            ("data-db-1", "vol-0abc", false),
+            ("data-db-0", "/srv/shop/data-db-10", false),
+            ("wal-data-db-1", "/srv/shop/wal-data-db-1", false),
+            ("data-db-1", "/srv/shop/kubectl-stateful-data-db-1", false),
+        ] {
+            let mut found = volume("pvc-7f3a", own, location);
+            assert_eq!(found.is_named_after("data-db-1"), expected, "{location}");
+            found.is_static = true;
+            assert!(!found.is_named_after("data-db-1"), "{location}");
+        }
+    }
+
+    #[test]
+    fn an_equal_path_is_not_always_one_location() {
+        let mut first = volume("pv-0", "data-db-0", "/mnt/data");
+        let mut second = volume("pv-1", "data-db-1", "/mnt/data");
+        assert!(first.shares_location_with(&second));
+        assert!(!first.shares_location_with(&first));
+
+        let elsewhere = Volume {
+            node_terms: vec![NodeTerm::default()],
+            ..second.clone()
+        };
+        assert!(!first.shares_location_with(&elsewhere));
+
+        first.is_static = true;
+        second.is_static = true;
+        assert!(!first.shares_location_with(&second));
+    }
+}
