@@ -391,6 +391,36 @@ fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     assert_eq!(rows(&set, 0), "100");
 }
 
+/// Its control file looks like that of a standby which was shut down at the last checkpoint.
+#[test]
+fn primary_that_was_stopped_during_its_crash_recovery_is_rewound() {
+    let mut set = start_with_data();
+    sql(
+        &set,
+        0,
+        "CREATE TABLE slow_to_replay AS SELECT generate_series(1, 500000)",
+    );
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    set.pods[0].sh("kill -CONT $(cat /server)");
+    set.pods[0].stop_server("QUIT");
+    let control_data = set.pods[0].sh(r"setpriv --reuid postgres --regid postgres --clear-groups \
+            postgres -c wal_log_hints=on 2>&1 |
+          while read -r line; do
+            case $line in *'redo starts'*) kill -INT $(head -n 1 $PGDATA/postmaster.pid) ;; esac
+          done
+          pg_controldata");
+    assert!(
+        control_data.contains("shut down in recovery"),
+        "{control_data}"
+    );
+
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
+    set.wait_until_all_replicate_from(1);
+    assert_eq!(rows(&set, 0), "100");
+}
+
 #[test]
 fn commits_after_the_measurement_are_not_discarded() {
     let mut set = start_with_data();

@@ -13,10 +13,19 @@ case $primary_identity in
   *"$system|"*) ;;
   *) failed "the system identifier of $primary_host is not $system, so it is another database: save the old data, then delete it" ;;
 esac
+needs_crash_recovery() {
+  case $(control_data 'Database cluster state') in
+    'in production' | 'in crash recovery' | 'shutting down') true ;;
+    # Also the state of a primary that was stopped during its crash recovery, as in a crash loop. pg_rewind would overlook all WAL after the
+    # last checkpoint. Only a standby records how far it has replayed.
+    'shut down in recovery') [ ! -e "$dir/standby.signal" ] || [ "$(control_data 'Minimum recovery ending location')" = 0/0 ] ;;
+    *) false ;;
+  esac
+}
 # pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
 recover() {
-  case $(control_data 'Database cluster state') in 'in production' | 'in crash recovery' | 'shutting down') ;; *) return 0 ;; esac
+  needs_crash_recovery || return 0
   rm -f "$dir/standby.signal"
   as_owner postgres --single -F -D "$dir" -c wal_keep_size=1TB -c "wal_log_hints=$(control_data 'wal_log_hints setting')" template1 </dev/null
 }
