@@ -34,20 +34,7 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [list]
 ---
-# Its cluster-scoped part; for a ClusterRoleBinding.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: kubectl-stateful-inspect-cluster
-rules:
-  - apiGroups: [""]
-    resources: [nodes, persistentvolumes]
-    verbs: [list]
-  - apiGroups: ["storage.k8s.io"]
-    resources: [csinodes, storageclasses, volumeattachments]
-    verbs: [list]
----
-# All commands; for a RoleBinding.
+# Changes inside one namespace; for a RoleBinding. It can create pods, and so use every Secret and service account there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -108,24 +95,71 @@ rules:
     resources: [volumesnapshots]
     verbs: [create, list]
 ---
-# Its cluster-scoped part; for a ClusterRoleBinding. It can change every node and PersistentVolume.
+# The remaining roles reach beyond the namespace, and need a ClusterRoleBinding.
+#
+# Zones, and the nodes of volumes. It shows every node and PV, with the PVC names and volume attributes of all namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: kubectl-stateful-operate-cluster
+  name: kubectl-stateful-inspect-cluster
 rules:
   - apiGroups: [""]
-    resources: [persistentvolumes]
-    verbs: [delete, get, list, patch]
-  - apiGroups: [""]
     resources: [nodes]
-    verbs: [get, list, patch]
+    verbs: [get, list]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [list]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: [volumesnapshotclasses]
+    verbs: [list]
+  - apiGroups: ["storage.k8s.io"]
+    resources: [csinodes, storageclasses, volumeattachments]
+    verbs: [list]
+---
+# Room on a node, and the pods of a node that is down. It shows every Lease and pod, with commands and literal variables.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-inspect-all-pods
+rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
   - apiGroups: ["coordination.k8s.io"]
     resources: [leases]
     verbs: [list]
+---
+# drain, migrate and rebuild. It can cordon, label and taint every node, and so evict the pods of all namespaces.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-operate-nodes
+rules:
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get, list, patch]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [list]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: [volumesnapshotclasses]
+    verbs: [list]
+  - apiGroups: ["storage.k8s.io"]
+    resources: [csinodes, storageclasses, volumeattachments]
+    verbs: [list]
+---
+# Exchanging, replacing and fencing volumes. It can rebind every PV, and so read or erase the data of all namespaces.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: kubectl-stateful-operate-volumes
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [delete, get, list, patch]
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get, list]
   - apiGroups: ["snapshot.storage.k8s.io"]
     resources: [volumesnapshotclasses]
     verbs: [list]

@@ -23,7 +23,28 @@ jobs:
       part: ${{ matrix.part }}
       parts: ${{ strategy.job-total }}
 
+  sbom:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: anchore/sbom-action@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
+        with:
+          file: Cargo.lock
+          format: spdx-json
+          output-file: sbom.spdx.json
+          upload-artifact: false
+          upload-release-assets: false
+      - uses: actions/upload-artifact@v4
+        with:
+          name: sbom
+          path: sbom.spdx.json
+
+  # Every job can add and replace artifacts of its run. So the jobs with third-party actions end
+  # before the builds start, and the patterns below match only the names that the builds upload.
   mover:
+    needs: [sbom, test]
     strategy:
       matrix:
         include:
@@ -64,7 +85,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
-          pattern: mover-*
+          pattern: mover-{amd64,arm64}
           merge-multiple: true
           path: dist
       - if: runner.os == 'Linux'
@@ -77,7 +98,7 @@ jobs:
           path: dist/*.tar.gz
 
   publish:
-    needs: [archive, test]
+    needs: [archive, sbom, test]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # creates the release
@@ -89,16 +110,15 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
-          pattern: archive-*
+          pattern: archive-{x86_64,aarch64}-{unknown-linux-musl,apple-darwin,pc-windows-msvc}
           merge-multiple: true
           path: dist
-      - uses: anchore/sbom-action@v0
+      # Only one file of this artifact reaches dist/, so it cannot replace an archive.
+      - uses: actions/download-artifact@v5
         with:
-          file: Cargo.lock
-          format: spdx-json
-          output-file: dist/kubectl-stateful_${{ github.ref_name }}.spdx.json
-          upload-artifact: false
-          upload-release-assets: false
+          name: sbom
+          path: ${{ runner.temp }}/sbom
+      - run: cp "$RUNNER_TEMP/sbom/sbom.spdx.json" "dist/kubectl-stateful_$GITHUB_REF_NAME.spdx.json"
       - run: scripts/dist manifest
       - uses: actions/attest-build-provenance@v3
         with:

@@ -45,7 +45,7 @@ jobs:
           # The parts with live tests share their images. The first part builds the same as `make test`.
           key: ${{ inputs.part == 1 && 'test' || inputs.target }}-${{ inputs.kubernetes }}-${{ hashFiles('Cargo.lock', 'tests/cluster/**') }}
           restore-keys: ${{ inputs.part == 1 && 'test' || inputs.target }}-${{ inputs.kubernetes }}-
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

@@ -21,7 +21,7 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
     match change {
         Change::DeletePod(pod) => replace_pod(snapshot, pod.as_str())?,
         Change::ForceDeletePod(name) => delete_pods(snapshot, |pod| pod.name() == *name),
-        Change::UnfencePod(name) => {
+        Change::UnfencePod { pod: name, .. } => {
             for pod in snapshot.pods.iter_mut().filter(|pod| pod.name() == *name) {
                 pod.meta.finalizers.clear();
             }

@@ -300,7 +300,7 @@ fn starts_member(call: &Call) -> bool {
                 | Change::ReturnToService(_)
                 | Change::RemoveTaint { .. }
                 | Change::UnfenceVolume { .. }
-                | Change::UnfencePod(_)
+                | Change::UnfencePod { .. }
         ),
     }
 }

@@ -68,7 +68,11 @@ pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workl
     let index = Index::new(snapshot);
     let is_pinned = |set: &Workload, pod: &Pod| {
         snapshot
-            .volumes_of(set, &pod.name())
+            .own_claims(set, &pod.name())
+            .into_iter()
+            // A StatefulSet can have thousands of templates, and `volume_of` searches all PVCs.
+            .filter(|(_, name)| index.claim(set.meta.namespace.as_str(), name).is_some())
+            .filter_map(|(_, name)| snapshot.volume_of(set, &name))
             .any(|(_, volume)| index.nodes.reach(volume).node() == Some(node.as_str()))
     };
     let members = snapshot

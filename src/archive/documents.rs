@@ -1,6 +1,7 @@
 //! Finds the objects in a text. People append the output of several commands to one file, and paste
 //! it with their prompts.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, Read};
@@ -8,11 +9,24 @@ use std::io::{BufRead, Read};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use super::ArchiveError;
 use super::encoding::Encoding;
+use super::{ArchiveError, memory};
+use crate::wire::JsonPosition;
 
 /// The maximum size of YAML or UTF-16, which is held in memory as a whole.
 const MAX_TEXT_BYTES: u64 = 256 << 20;
+
+/// The memory for JSON that is parsed but not passed on yet: usually one item of a list.
+const MAX_HELD_BYTES: usize = 512 << 20;
+
+/// The keys and values of the YAML that is parsed at once.
+const MAX_YAML_NODES: usize = 2_000_000;
+
+/// A longer list in YAML is parsed in parts, which stay below [`MAX_YAML_NODES`].
+const YAML_PART_BYTES: usize = 4 << 20;
+
+/// The longest `kind` and `apiVersion` of a list that are copied to each of its items.
+const MAX_TYPE_BYTES: usize = 512;
 
 /// A document has each of these keys once, so the next one begins with a repetition.
 const DOCUMENT_KEYS: [&str; 3] = ["apiVersion", "kind", "items"];
@@ -92,6 +106,9 @@ fn read_text(
             }
             if yaml.ends_before(&line) {
                 std::mem::take(&mut yaml).read(path, add)?;
+            } else if yaml.is_full_before(&line) {
+                let rest = yaml.next_part(input.lines);
+                std::mem::replace(&mut yaml, rest).read(path, add)?;
             }
             yaml.push(&line, input.lines);
         }
@@ -112,10 +129,18 @@ fn read_json(
     add: &mut dyn FnMut(Value),
 ) -> Result<(), ArchiveError> {
     let before = input.lines;
-    Document(add)
+    let held = &Cell::new(0);
+    let input = Metered {
+        input,
+        position: JsonPosition::Structure,
+        held,
+    };
+    Document { add, held }
         .deserialize(&mut serde_json::Deserializer::from_reader(input))
         .map_err(|error| {
-            let fault = if error.is_eof() || error.is_io() {
+            let fault = if held.get() > MAX_HELD_BYTES {
+                "has an object that is too large"
+            } else if error.is_eof() || error.is_io() {
                 "is cut off"
             } else {
                 "has invalid JSON"
@@ -159,6 +184,28 @@ impl Read for Counted<'_> {
     }
 }
 
+/// Adds the memory that JSON will take to `held`, and fails before the parser allocates too much.
+struct Metered<'a, R> {
+    input: R,
+    position: JsonPosition,
+    held: &'a Cell<usize>,
+}
+
+impl<R: Read> Read for Metered<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        if self.held.get() > MAX_HELD_BYTES {
+            return Err(std::io::ErrorKind::OutOfMemory.into());
+        }
+        let length = self.input.read(buffer)?;
+        for &byte in &buffer[..length] {
+            self.held
+                .set(self.held.get() + memory::of_byte(self.position, byte));
+            self.position = self.position.after(byte);
+        }
+        Ok(length)
+    }
+}
+
 /// The lines of one YAML document.
 #[derive(Default)]
 struct Yaml {
@@ -175,6 +222,40 @@ impl Yaml {
     fn ends_before(&self, line: &str) -> bool {
         let line = line.strip_prefix(&self.margin).unwrap_or(line);
         line.starts_with("---") || key_of(line).is_some_and(|key| self.keys.contains(key))
+    }
+
+    /// Whether a line begins another item of a long list, as kubectl writes it.
+    fn is_full_before(&self, line: &str) -> bool {
+        let line = line.strip_prefix(&self.margin).unwrap_or(line);
+        self.text.len() > YAML_PART_BYTES
+            && self.keys.contains("items")
+            && line.starts_with("- apiVersion:")
+    }
+
+    /// A document for the remaining items of this list.
+    fn next_part(&self, lines_before: u64) -> Self {
+        Self {
+            text: "items:\n".to_owned(),
+            lines_before: lines_before - 1,
+            margin: self.margin.clone(),
+            keys: self.keys.clone(),
+            is_interrupted: false,
+        }
+    }
+
+    /// Aliases count as the values that they repeat. The limits follow from the length of the text,
+    /// because a file can have any number of short documents.
+    fn budget(&self) -> serde_saphyr::Budget {
+        let length = self.text.len();
+        let mut budget = serde_saphyr::Budget::default();
+        budget.max_nodes = MAX_YAML_NODES.min(4 * length);
+        budget.max_total_scalar_bytes = length + (32 * length).min(64 << 20);
+        // As in JSON.
+        budget.max_depth = 128;
+        // The limit of the nodes covers both.
+        budget.max_events = usize::MAX;
+        budget.enforce_alias_anchor_ratio = false;
+        budget
     }
 
     fn push(&mut self, line: &str, lines_before: u64) {
@@ -212,15 +293,35 @@ impl Yaml {
                 format!("has invalid YAML in line {}", self.lines_before + line),
             )
         };
-        // The length was checked, and aliases have a limit of their own. Helm and kubectl also use
-        // the last of two equal keys.
         let mut options = serde_saphyr::Options::default();
-        (options.budget, options.duplicate_keys) =
-            (None, serde_saphyr::DuplicateKeyPolicy::LastWins);
-        let document: Value = serde_saphyr::from_str_with_options(&self.text, options)
-            .map_err(|error| invalid(error.location().map_or(1, |location| location.line())))?;
-        Document(add).deserialize(document).map_err(|_| invalid(1))
+        options.budget = Some(self.budget());
+        // Helm and kubectl also use the last of two equal keys.
+        options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
+        let document: Value = match serde_saphyr::from_str_with_options(&self.text, options) {
+            Ok(document) => document,
+            Err(error) if exceeds_budget(&error) => {
+                let why = "has YAML with too many values, aliases or levels";
+                return Err(ArchiveError::malformed(path, why));
+            }
+            Err(error) => {
+                return Err(invalid(
+                    error.location().map_or(1, |location| location.line()),
+                ));
+            }
+        };
+        let held = &Cell::new(0);
+        Document { add, held }
+            .deserialize(document)
+            .map_err(|_| invalid(1))
     }
+}
+
+/// An excess inside an alias is reported as an error of that alias.
+fn exceeds_budget(error: &serde_saphyr::Error) -> bool {
+    matches!(
+        error.without_snippet(),
+        serde_saphyr::Error::Budget { .. } | serde_saphyr::Error::AliasError { .. }
+    )
 }
 
 /// The field that a line without indentation begins with. kubectl's own messages look like one.
@@ -235,7 +336,11 @@ fn key_of(line: &str) -> Option<&str> {
 
 /// Reads an object, or the items of a list one by one, so that a list is never held in memory as a
 /// whole.
-struct Document<'a>(&'a mut dyn FnMut(Value));
+struct Document<'a> {
+    add: &'a mut dyn FnMut(Value),
+    /// The memory of the values that were parsed, and not passed to `add`.
+    held: &'a Cell<usize>,
+}
 
 impl<'de> DeserializeSeed<'de> for Document<'_> {
     type Value = ();
@@ -257,19 +362,26 @@ impl<'de> Visitor<'de> for Document<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        let mut held_before = self.held.get();
         while let Some(item) = items.next_element::<Value>()? {
+            self.held.set(held_before);
             if item["items"].is_array() {
-                Document(self.0)
-                    .deserialize(item)
-                    .map_err(serde::de::Error::custom)?;
+                Document {
+                    add: &mut *self.add,
+                    held: self.held,
+                }
+                .deserialize(item)
+                .map_err(serde::de::Error::custom)?;
             } else {
-                self.0(item);
+                (self.add)(item);
             }
+            held_before = self.held.get();
         }
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let Self { add, held } = self;
         let (mut fields, mut untyped) = (Map::new(), None::<Vec<Value>>);
         while let Some(field) = map.next_key::<String>()? {
             if field != "items" {
@@ -279,19 +391,22 @@ impl<'de> Visitor<'de> for Document<'_> {
             // The items of a typed list have no kind, and that of the list may follow them.
             let untyped = untyped.get_or_insert_default();
             let is_typed = fields.contains_key("kind") && fields.contains_key("apiVersion");
-            map.next_value_seed(Document(&mut |item| {
+            let mut add_item = |item: Value| {
                 if is_typed || item["kind"].is_string() {
-                    self.0(typed(item, &fields));
+                    add(typed(item, &fields));
                 } else {
+                    held.set(held.get() + memory::of_value(&item));
                     untyped.push(item);
                 }
-            }))?;
+            };
+            map.next_value_seed(Document {
+                add: &mut add_item,
+                held,
+            })?;
         }
         match untyped {
-            Some(items) => items
-                .into_iter()
-                .for_each(|item| self.0(typed(item, &fields))),
-            None => self.0(Value::Object(fields)),
+            Some(items) => items.into_iter().for_each(|item| add(typed(item, &fields))),
+            None => add(Value::Object(fields)),
         }
         Ok(())
     }
@@ -299,15 +414,19 @@ impl<'de> Visitor<'de> for Document<'_> {
 
 /// Gives an item of a `PodList` the kind `Pod`.
 fn typed(mut item: Value, list: &Map<String, Value>) -> Value {
-    let kind = list
-        .get("kind")
-        .and_then(|kind| kind.as_str()?.strip_suffix("List"))
+    let text_of = |field: &str| {
+        list.get(field)
+            .and_then(Value::as_str)
+            .filter(|text| text.len() <= MAX_TYPE_BYTES)
+    };
+    let kind = text_of("kind")
+        .and_then(|kind| kind.strip_suffix("List"))
         .filter(|kind| !kind.is_empty());
     if let (Value::Object(fields), Some(kind)) = (&mut item, kind) {
         fields.entry("kind").or_insert_with(|| kind.into());
         fields
             .entry("apiVersion")
-            .or_insert_with(|| list.get("apiVersion").cloned().unwrap_or_default());
+            .or_insert_with(|| text_of("apiVersion").into());
     }
     item
 }

@@ -1,6 +1,7 @@
 //! Finds the files of a directory or a bundle. Bundles are untrusted: they are read in memory
 //! within limits, and nothing is written.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,9 @@ const MAX_ZIP_BYTES: u64 = 512 << 20;
 
 /// The number of files and directories.
 const MAX_ENTRIES: usize = 200_000;
+
+/// The headers of an entry in a tar file. The library holds them in memory, whatever their size.
+const MAX_TAR_HEADER_BYTES: u64 = 1 << 20;
 
 /// A tar file has "ustar" at this offset.
 const TAR_MAGIC: std::ops::Range<usize> = 257..262;
@@ -95,12 +99,21 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
     }
 
     fn of_tar(&mut self, name: &str, input: impl Read) -> Result<(), ArchiveError> {
-        for entry in tar::Archive::new(input)
+        let left = &Cell::new(MAX_TAR_HEADER_BYTES);
+        for entry in tar::Archive::new(Rationed { input, left })
             .entries()
             .map_err(|_| damaged(name))?
         {
             self.count(name)?;
             let entry = entry.map_err(|_| damaged(name))?;
+            // The size of a sparse file includes its holes, which are not stored.
+            let stored_bytes = if entry.header().entry_type().is_gnu_sparse() {
+                entry.header().entry_size().map_err(|_| damaged(name))?
+            } else {
+                entry.size()
+            };
+            left.set(stored_bytes.saturating_add(MAX_TAR_HEADER_BYTES));
+
             let path = entry.path().map_err(|_| damaged(name))?.into_owned();
             if entry.header().entry_type().is_file() && is_manifest(&path) {
                 (self.visit)(
@@ -133,6 +146,8 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
             let entry = zip.by_index(index).map_err(|_| damaged(name))?;
             let path = format!("{name}:{}", String::from_utf8_lossy(entry.name_raw()));
             if entry.is_file() && is_manifest(Path::new(&path)) {
+                // Entries can share their compressed data, which may unpack to nothing.
+                left = left.saturating_sub(entry.compressed_size());
                 within(name, &mut left, entry, |input| {
                     (self.visit)(&path, Origin::Found, input)
                 })?;
@@ -150,6 +165,23 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
             });
         }
         Ok(())
+    }
+}
+
+/// Fails after `left` bytes. The limit can be raised while a library owns the reader.
+struct Rationed<'a, R> {
+    input: R,
+    left: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Rationed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.left.get() == 0 {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let length = self.input.by_ref().take(self.left.get()).read(buffer)?;
+        self.left.set(self.left.get() - length as u64);
+        Ok(length)
     }
 }
 
@@ -222,5 +254,20 @@ mod tests {
         files.entries = MAX_ENTRIES - 2;
         let result = files.of_stream("bomb", &header.as_bytes().repeat(3)[..]);
         assert!(matches!(result, Err(ArchiveError::TooMany { .. })));
+    }
+
+    #[test]
+    fn an_endless_file_name_is_not_read() {
+        const LENGTH: u64 = 64 << 20;
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::GNULongName);
+        header.set_size(LENGTH);
+        header.set_cksum();
+        let mut name = io::repeat(b'a').take(LENGTH);
+        let mut files = Files::new(|_: &str, _, _: &mut dyn BufRead| Ok(()));
+        let result = files.of_stream("bomb", header.as_bytes().as_slice().chain(&mut name));
+        assert!(matches!(result, Err(ArchiveError::Malformed { .. })));
+        let read = LENGTH - name.limit();
+        assert!(read.abs_diff(MAX_TAR_HEADER_BYTES) < 64 << 10, "{read}");
     }
 }

@@ -4,15 +4,17 @@ mod documents;
 mod encoding;
 mod files;
 mod gaps;
+mod identifiers;
+mod memory;
 mod read;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{ContainerLog, Gap, ProbeOutput, Snapshot, VolumeUsage};
+use crate::model::{Answer, ContainerLog, Gap, Obstacle, ProbeOutput, Snapshot, VolumeUsage};
+use crate::phrase::Quote;
 use crate::view::json;
-
 pub use read::{ArchiveError, Contents, read};
 
 /// The API version of `SnapshotInfo`, the only object in a snapshot that is not from Kubernetes.
@@ -31,6 +33,24 @@ struct Info {
     probes: Vec<ProbeOutput>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     logs: Vec<ContainerLog>,
+}
+
+impl Info {
+    /// The reasons were sentences of this program, but the sender of a file can change them.
+    fn mask_reasons(&mut self) {
+        let mask = |why: &mut String| Quote::new(why).unmarked().clone_into(why);
+        for gap in &mut self.gaps {
+            mask(&mut gap.why);
+        }
+        for output in &mut self.probes {
+            if let Answer::Failed(why) = &mut output.answer {
+                mask(why);
+            }
+            if let Some(Obstacle::NoProgram { program, .. }) = &mut output.obstacle {
+                mask(program);
+            }
+        }
+    }
 }
 
 /// Writes a snapshot as a Kubernetes List: the objects, and the answers of databases and kubelets.

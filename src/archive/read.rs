@@ -9,8 +9,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::files::{Files, Origin};
-use super::{API_VERSION, INFO, Info, documents, gaps};
+use super::{API_VERSION, INFO, Info, documents, gaps, memory};
 use crate::model::{Snapshot, is_name};
+use crate::phrase::{Quote, name_or_quote};
 use crate::wire;
 
 /// The fields with a time that has passed. `deletionTimestamp` may be in the future.
@@ -30,6 +31,12 @@ const STDIN: &str = "standard input";
 
 /// How many errors of single objects are reported one by one.
 const MAX_REPORTED_PROBLEMS: usize = 10;
+
+/// The estimated memory of all objects of the kinds that are kept.
+const MAX_KEPT_BYTES: u64 = 2 << 30;
+
+/// The memory that even an empty object takes, in the snapshot and its indexes.
+const OBJECT_BYTES: usize = 4 << 10;
 
 /// Why a file could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -155,6 +162,7 @@ pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, Ar
 struct Reader {
     contents: Contents,
     problems: usize,
+    kept_bytes: u64,
     /// That of the current file; `None` before the first one.
     origin: Option<Origin>,
     /// The uid and the version of each object, by its kind, namespace and name.
@@ -176,7 +184,13 @@ impl Reader {
     ) -> Result<(), ArchiveError> {
         let before = self.versions.len();
         self.origin = Some(origin);
-        match documents::read(path, input, &mut |object| self.add_object(object, path)) {
+        let read = documents::read(path, input, &mut |object| self.add_object(object, path));
+        if self.kept_bytes > MAX_KEPT_BYTES {
+            let subject = format!("the memory for the objects up to the end of {path}");
+            let hint = "read one namespace at a time";
+            return Err(ArchiveError::too_large(&subject, MAX_KEPT_BYTES, hint));
+        }
+        match read {
             // A bundle may have other files. But an incomplete list is an error: its missing
             // objects could look deleted.
             Err(error @ ArchiveError::Malformed { .. })
@@ -201,7 +215,10 @@ impl Reader {
         false
     }
 
-    fn add_object(&mut self, object: Value, path: &str) {
+    fn add_object(&mut self, mut object: Value, path: &str) {
+        if self.kept_bytes > MAX_KEPT_BYTES {
+            return;
+        }
         self.newest_time = self.newest_time.max(newest_time(&object));
         let text = |field: &str| {
             object
@@ -235,8 +252,15 @@ impl Reader {
             .map(str::to_owned);
         let key = [kind.clone(), namespace.to_owned(), name.clone()];
         let version = ["uid", "resourceVersion"].map(|field| object["metadata"][field].to_string());
+        super::identifiers::quote_invalid(&mut object, "");
         let mut one = Snapshot::default();
-        match wire::read_any(object, &mut one) {
+        let bytes =
+            memory::of_value(&object) - memory::of_value(&object["metadata"]["managedFields"]);
+        let decoded = wire::read_any(object, &mut one);
+        if decoded.is_some() {
+            self.keep(bytes);
+        }
+        match decoded {
             Some(Ok(())) if name.is_empty() => {
                 self.report_problem(format!(
                     "{path}: a {} without a name was skipped",
@@ -266,19 +290,31 @@ impl Reader {
             None if kind.is_empty() => {
                 self.report_problem(format!("{path}: an object without a kind was skipped"));
             }
-            None if kind == "StatefulSet" => self.count(format!("{kind} of {api_version}")),
-            None => self.count(kind),
+            None if kind == "StatefulSet" => {
+                self.count(format!("{kind} of {}", name_or_quote(api_version)));
+            }
+            None => self.count(name_or_quote(kind)),
         }
     }
 
+    fn keep(&mut self, bytes: usize) {
+        self.kept_bytes += (OBJECT_BYTES + bytes) as u64;
+    }
+
     fn count(&mut self, kind: String) {
+        if !self.other_kinds.contains_key(&kind) {
+            self.keep(kind.len());
+        }
         *self.other_kinds.entry(kind).or_default() += 1;
     }
 
     fn report_problem(&mut self, problem: String) {
         self.problems += 1;
         if self.problems <= MAX_REPORTED_PROBLEMS {
-            self.contents.problems.push(problem);
+            self.keep(problem.len());
+            self.contents
+                .problems
+                .push(Quote::from(problem).unmarked().to_owned());
         }
     }
 
@@ -306,7 +342,8 @@ impl Reader {
                 found,
             });
         }
-        if let Some(info) = self.info {
+        if let Some(mut info) = self.info {
+            info.mask_reasons();
             snapshot.taken_at = info.taken_at;
             for gap in info.gaps {
                 snapshot.record_gap(gap);
@@ -371,5 +408,25 @@ fn describe_kinds(snapshot: &Snapshot, others: &BTreeMap<String, usize>) -> Stri
         String::new()
     } else {
         format!(" (it contains {}){remark}", found.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_object_is_kept_once_the_memory_is_used_up() {
+        let pod = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"NAME"}}"#;
+        let pods = ["a", "b", "c"]
+            .map(|name| pod.replace("NAME", name))
+            .concat();
+        let mut reader = Reader {
+            kept_bytes: MAX_KEPT_BYTES - 1,
+            ..Reader::default()
+        };
+        let result = reader.read_file("dump", Origin::Found, &mut pods.as_bytes());
+        assert!(matches!(result, Err(ArchiveError::TooLarge { .. })));
+        assert_eq!(reader.contents.snapshot.pods.len(), 1);
     }
 }

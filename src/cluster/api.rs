@@ -1,6 +1,9 @@
 //! Reads and changes single objects. Changes are patches, never decoded objects, and are not
 //! retried here. A conditional one fails with [`ClusterError::Outdated`] if the object has changed
 //! since it was read; nothing was written then.
+//!
+//! Outside this module, an [`Api`] changes only objects in a namespace, and creates only
+//! [`Confined`] ones. All other writes need an [`Ownership`](super::Ownership).
 
 use std::marker::PhantomData;
 
@@ -8,7 +11,8 @@ use http::{HeaderValue, Method, Request, header};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::autoscaling::v1::Scale;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::{ClusterResourceScope, Metadata, NamespaceResourceScope, Resource};
 use kube::client::Body;
@@ -36,13 +40,13 @@ pub enum RequestMode {
 }
 
 impl RequestMode {
-    fn query(self) -> String {
+    fn query(self, manager: &str) -> String {
         let dry = if self == Self::DryRun {
             "&dryRun=All"
         } else {
             ""
         };
-        format!("?fieldManager={MANAGER}{dry}")
+        format!("?fieldManager={manager}{dry}")
     }
 
     /// The field `dryRun` of `DeleteOptions`.
@@ -55,17 +59,30 @@ impl RequestMode {
     }
 }
 
+/// A kind whose objects take neither a node nor a PV with the rights of their creator.
+pub(crate) trait Confined: Resource<Scope = NamespaceResourceScope> {}
+
+impl Confined for ConfigMap {}
+impl Confined for Event {}
+impl Confined for Lease {}
+impl Confined for StatefulSet {}
+
 /// The objects of one kind, in one namespace unless the kind is cluster-scoped.
 pub(crate) struct Api<'c, K> {
     cluster: &'c Cluster,
     path: String,
     mode: RequestMode,
+    manager: String,
     kind: PhantomData<K>,
 }
 
 impl<K: Resource + DeserializeOwned> Api<'_, K> {
     pub(crate) fn with_mode(self, mode: RequestMode) -> Self {
         Self { mode, ..self }
+    }
+
+    pub(super) fn with_manager(self, manager: String) -> Self {
+        Self { manager, ..self }
     }
 
     /// Verb and resource, for messages.
@@ -117,33 +134,24 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         }
     }
 
-    pub(crate) async fn create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
-        let (uri, action) = (
-            format!("{}{}", self.path, self.mode.query()),
-            Self::action("create"),
-        );
+    /// Sends the creation of an object as a dry run, whatever the mode is.
+    pub(crate) async fn dry_run_create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
+        self.post(manifest, RequestMode::DryRun).await
+    }
+
+    pub(super) async fn send_create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
+        self.post(manifest, self.mode).await
+    }
+
+    async fn post(&self, manifest: &Value, mode: RequestMode) -> Result<Stored<K>, ClusterError> {
+        let uri = format!("{}{}", self.path, mode.query(&self.manager));
+        let action = Self::action("create");
         self.cluster.decode(
             self.cluster
                 .write(Method::POST, &uri, JSON, manifest, &action)
                 .await?,
             &action,
         )
-    }
-
-    /// Sends a merge patch. It is conditional if it has a uid or a resource version.
-    pub(crate) async fn patch(&self, name: &str, patch: &Value) -> Result<Stored<K>, ClusterError> {
-        self.send_patch(name, MERGE_PATCH, patch, &Self::action("patch"))
-            .await
-    }
-
-    /// Sends a JSON patch, which tests the values that it is based on.
-    pub(crate) async fn patch_json(
-        &self,
-        name: &str,
-        operations: &Value,
-    ) -> Result<Stored<K>, ClusterError> {
-        self.send_patch(name, JSON_PATCH, operations, &Self::action("patch"))
-            .await
     }
 
     async fn send_patch<T: DeserializeOwned>(
@@ -153,7 +161,7 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         patch: &Value,
         action: &str,
     ) -> Result<Stored<T>, ClusterError> {
-        let uri = format!("{}/{name}{}", self.path, self.mode.query());
+        let uri = format!("{}/{name}{}", self.path, self.mode.query(&self.manager));
         self.cluster.decode(
             self.cluster
                 .write(Method::PATCH, &uri, content_type, patch, action)
@@ -162,13 +170,7 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         )
     }
 
-    /// Deletes an object, if it has this uid. A missing object is not an error.
-    pub(crate) async fn delete(&self, name: &str, uid: &str) -> Result<(), ClusterError> {
-        self.delete_with(name, uid, json!({})).await
-    }
-
-    /// Like [`Self::delete`], with further fields of `DeleteOptions`.
-    pub(crate) async fn delete_with(
+    pub(super) async fn send_delete(
         &self,
         name: &str,
         uid: &str,
@@ -193,6 +195,45 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+}
+
+impl<K: Confined + DeserializeOwned> Api<'_, K> {
+    pub(crate) async fn create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
+        self.send_create(manifest).await
+    }
+}
+
+impl<K: Resource<Scope = NamespaceResourceScope> + DeserializeOwned> Api<'_, K> {
+    /// Sends a merge patch. It is conditional if it has a uid or a resource version.
+    pub(crate) async fn patch(&self, name: &str, patch: &Value) -> Result<Stored<K>, ClusterError> {
+        self.send_patch(name, MERGE_PATCH, patch, &Self::action("patch"))
+            .await
+    }
+
+    /// Sends a JSON patch, which tests the values that it is based on.
+    pub(crate) async fn patch_json(
+        &self,
+        name: &str,
+        operations: &Value,
+    ) -> Result<Stored<K>, ClusterError> {
+        self.send_patch(name, JSON_PATCH, operations, &Self::action("patch"))
+            .await
+    }
+
+    /// Deletes an object, if it has this uid. A missing object is not an error.
+    pub(crate) async fn delete(&self, name: &str, uid: &str) -> Result<(), ClusterError> {
+        self.delete_with(name, uid, json!({})).await
+    }
+
+    /// Like [`Self::delete`], with further fields of `DeleteOptions`.
+    pub(crate) async fn delete_with(
+        &self,
+        name: &str,
+        uid: &str,
+        options: Value,
+    ) -> Result<(), ClusterError> {
+        self.send_delete(name, uid, options).await
     }
 }
 
@@ -224,14 +265,25 @@ impl<K: Metadata<Ty = ObjectMeta> + DeserializeOwned> Api<'_, K> {
             .filter(|found| found.uid() == uid.as_str()))
     }
 
-    /// Sends a merge patch that applies only if the object has not changed since it was read.
-    pub(crate) async fn patch_unchanged(
+    pub(super) async fn send_conditional_patch(
         &self,
         read: &Stored<K>,
         mut patch: Value,
     ) -> Result<Stored<K>, ClusterError> {
         patch["metadata"]["resourceVersion"] = json!(read.version());
-        self.patch(read.name(), &patch).await
+        self.send_patch(read.name(), MERGE_PATCH, &patch, &Self::action("patch"))
+            .await
+    }
+}
+
+impl<K: Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope> + DeserializeOwned> Api<'_, K> {
+    /// Sends a merge patch that applies only if the object has not changed since it was read.
+    pub(crate) async fn patch_unchanged(
+        &self,
+        read: &Stored<K>,
+        patch: Value,
+    ) -> Result<Stored<K>, ClusterError> {
+        self.send_conditional_patch(read, patch).await
     }
 
     /// Sets annotations of the object that was read, and removes those that are null. Fails if
@@ -288,6 +340,7 @@ impl Cluster {
             cluster: self,
             path: path::<K>(scope),
             mode: RequestMode::Apply,
+            manager: MANAGER.to_owned(),
             kind: PhantomData,
         }
     }
@@ -321,7 +374,7 @@ impl Cluster {
         let mut path = format!("{}/{name}/eviction", self.namespaced::<Pod>(namespace).path);
         if mode == RequestMode::DryRun {
             // Admission webhooks see only the option of the request, and may have side effects.
-            path.push_str(&mode.query());
+            path.push_str(&mode.query(MANAGER));
         }
         match self
             .write(Method::POST, &path, JSON, &eviction, "create pods/eviction")

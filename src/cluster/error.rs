@@ -1,9 +1,8 @@
 //! Errors of requests to the cluster.
 
-use http::StatusCode;
-
-use crate::phrase::Text;
+use crate::phrase::{Quote, Text};
 use crate::wire::Status;
+use http::StatusCode;
 
 /// Why a request to the cluster failed.
 ///
@@ -77,6 +76,7 @@ pub enum ClusterError {
         /// The HTTP status.
         code: u16,
         message: String,
+        cause: Option<Cause>,
     },
     /// The API server cannot connect to the kubelet of a node.
     #[error("the kubelet of {node} cannot be reached: {why}")]
@@ -89,6 +89,44 @@ pub enum ClusterError {
     /// The response is not from a Kubernetes API server.
     #[error("{0}")]
     Malformed(String),
+}
+
+/// Why the admission of a request has failed. The HTTP status does not show that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    NamespaceTerminating,
+    WebhookDown,
+    /// The cache of an admission plugin is not filled yet.
+    ServerStarting,
+    Quota,
+    /// A webhook has side effects.
+    DryRunUnsupported,
+    /// A webhook or a `ValidatingAdmissionPolicy` has denied the request.
+    Policy,
+    LimitRange,
+}
+
+/// The causes that only the message shows. The first match applies.
+const CAUSE_MARKERS: [(&str, Cause); 7] = [
+    ("failed calling webhook", Cause::WebhookDown),
+    ("not yet ready to handle request", Cause::ServerStarting),
+    ("exceeded quota", Cause::Quota),
+    ("does not support dry run", Cause::DryRunUnsupported),
+    (" denied ", Cause::Policy),
+    ("usage per", Cause::LimitRange),
+    ("limit to request ratio", Cause::LimitRange),
+];
+
+impl Cause {
+    fn of(status: &Status) -> Option<Self> {
+        if status.has_cause("NamespaceTerminating") {
+            return Some(Self::NamespaceTerminating);
+        }
+        CAUSE_MARKERS
+            .into_iter()
+            .find(|(marker, _)| status.message.contains(*marker))
+            .map(|(_, cause)| cause)
+    }
 }
 
 impl ClusterError {
@@ -108,8 +146,9 @@ impl ClusterError {
         action: &str,
         server: &str,
     ) -> Self {
+        let cause = status.as_ref().and_then(Cause::of);
         let message = status
-            .map(|status| status.message)
+            .map(|status| Quote::from(status.message).unmarked().to_owned())
             .filter(|message| !message.is_empty());
         match code {
             StatusCode::UNAUTHORIZED => Self::Unauthorized {
@@ -143,6 +182,7 @@ impl ClusterError {
                 code: code.as_u16(),
                 message: message
                     .unwrap_or_else(|| code.canonical_reason().unwrap_or("an error").to_owned()),
+                cause,
             },
         }
     }
@@ -158,15 +198,37 @@ impl ClusterError {
         }
     }
 
+    pub(crate) fn has_cause(&self, expected: Cause) -> bool {
+        matches!(self, Self::Server { cause, .. } if *cause == Some(expected))
+    }
+
+    /// Whether the admission webhook with this name has refused the request, or has failed.
+    pub(crate) fn is_from_webhook(&self, name: &str) -> bool {
+        matches!(self, Self::Server { message, .. } if message.contains(name))
+    }
+
+    /// Whether a `LimitRange` has refused a pod because its requests are too small.
+    pub(crate) fn is_below_limit_range(&self) -> bool {
+        let Self::Server { message, .. } = self else {
+            return false;
+        };
+        self.has_cause(Cause::LimitRange)
+            && (message.contains("minimum") || message.contains("limit to request ratio"))
+    }
+
+    /// Whether the credentials were rejected, or could not be loaded.
+    pub(crate) fn needs_login(&self) -> bool {
+        matches!(self, Self::Unauthorized { .. } | Self::Credentials(_))
+    }
+
     /// Whether a `ResourceQuota` has refused the request.
     pub(crate) fn is_quota_exceeded(&self) -> bool {
-        matches!(self, Self::Server { message, .. } if message.contains("exceeded quota"))
+        self.has_cause(Cause::Quota)
     }
 
     /// Whether an object cannot be created because its namespace is being deleted.
     pub(crate) fn is_namespace_terminating(&self) -> bool {
-        let marker = "because it is being terminated";
-        matches!(self, Self::Server { message, .. } if message.contains(marker))
+        self.has_cause(Cause::NamespaceTerminating)
     }
 
     /// Whether the same request may succeed a moment later.
@@ -371,5 +433,17 @@ mod tests {
         assert_eq!(refused(user), "forbidden: create pods");
         let policy = "pods \"x\" is forbidden: policy 'p' denied request: pods cannot be created";
         assert!(refused(policy).contains("pods cannot be created"));
+    }
+
+    #[test]
+    fn only_its_cause_shows_that_a_namespace_is_terminating() {
+        let message = "pods is forbidden: no new content in shop because it is being terminated";
+        for (reason, expected) in [("NamespaceTerminating", true), ("FieldValueInvalid", false)] {
+            let details = serde_json::json!({"causes": [{"reason": reason}]});
+            let body = serde_json::json!({"message": message, "details": details});
+            let status = crate::wire::read_status(&body.to_string().into());
+            let error = ClusterError::from_response(StatusCode::FORBIDDEN, status, "", "");
+            assert_eq!(error.is_namespace_terminating(), expected, "{reason}");
+        }
     }
 }

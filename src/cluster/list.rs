@@ -73,7 +73,16 @@ impl Cluster {
         let mut restarts = 0;
         loop {
             match self.list_once::<T>(scope, filter, accept).await {
-                Ok(part) => {
+                Ok(mut part) => {
+                    // A client can store a string that is not UTF-8. Protobuf returns it unchanged,
+                    // which would make the list incomplete for all namespaces; JSON replaces it.
+                    if accept == PROTOBUF
+                        && !part.has_read(T::RESOURCE)
+                        && let Ok(again) = Box::pin(self.list_once::<T>(scope, filter, JSON)).await
+                        && again.has_read(T::RESOURCE)
+                    {
+                        part = again;
+                    }
                     snapshot.merge(part);
                     return Ok(());
                 }
@@ -257,8 +266,10 @@ fn looks_like_a_web_page(body: &Bytes) -> bool {
 
 /// Splits a JSON list into its items and the token for the next page.
 pub(super) fn json_items(body: &Bytes) -> Result<(Vec<Value>, Option<String>), String> {
-    let mut list: Value =
-        serde_json::from_slice(body).map_err(|error| format!("not JSON: {error}"))?;
+    // One deeply nested object must not hide the others.
+    let mut list: Value = serde_json::from_slice(body)
+        .or_else(|_| serde_json::from_slice(&wire::without_deep_values(body)))
+        .map_err(|error| format!("not JSON: {error}"))?;
     let continue_token = list
         .pointer("/metadata/continue")
         .and_then(Value::as_str)
@@ -279,4 +290,18 @@ fn with_kind<K: Resource>(mut item: Value) -> Value {
         fields.insert("kind".to_owned(), K::KIND.into());
     }
     item
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deeply_nested_item_does_not_hide_the_others() {
+        let deep = format!("{}0{}", r#"{"f:\"}":"#.repeat(500), "}".repeat(500));
+        let body = Bytes::from(format!(r#"{{"items":[{deep},{{"name":"db"}}]}}"#));
+        assert!(serde_json::from_slice::<Value>(&body).is_err());
+        let (items, _) = json_items(&body).unwrap();
+        assert_eq!(items[1]["name"], "db");
+    }
 }

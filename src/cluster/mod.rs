@@ -10,6 +10,7 @@ mod kubeconfig;
 mod kuberc;
 mod list;
 mod logs;
+mod ownership;
 mod pending;
 mod proxy;
 mod retry;
@@ -28,13 +29,14 @@ use kube::client::Body;
 use tokio::time::Instant;
 
 pub use api::RequestMode;
-pub(crate) use api::{Api, MANAGER};
+pub(crate) use api::{Api, Confined, MANAGER};
 pub use connect::{ConnectArgs, Prompts, parse_duration};
-pub use error::ClusterError;
+pub use error::{Cause, ClusterError};
 pub(crate) use exec::ExecRequest;
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
+pub(crate) use ownership::{NamedBy, NodeChange, Ownership};
 pub(crate) use stopwatch::Stopwatch;
 pub(crate) use stored::{Pv, Pvc, Stored};
 
@@ -67,6 +69,7 @@ pub struct Cluster {
     traffic: Cell<Traffic>,
     pending: pending::PendingRequests,
     idle_shells: exec::IdleShells,
+    used_nodes: ownership::UsedNodes,
 }
 
 /// The requests so far.
@@ -102,6 +105,7 @@ impl Cluster {
             timeout: (!args.request_timeout.is_zero()).then_some(args.request_timeout),
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
+            used_nodes: ownership::UsedNodes::default(),
             idle_shells: exec::IdleShells::default(),
         })
     }
@@ -127,6 +131,7 @@ impl Cluster {
             timeout: Some(timeout),
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
+            used_nodes: ownership::UsedNodes::default(),
             idle_shells: exec::IdleShells::default(),
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Cluster, ClusterError, connect};
+use super::{Cause, Cluster, ClusterError, connect};
 
 /// How long an API server may be away or overloaded. No error is retried for longer.
 const MAX_ABSENCE: Duration = Duration::from_secs(5 * 60);
@@ -36,20 +36,12 @@ enum Passing {
 impl Passing {
     fn of(error: &ClusterError) -> Option<Self> {
         // The code is 500, but the API server works, and an undo may not need this webhook.
-        if matches!(error, ClusterError::Server { message, .. }
-            if message.contains("failed calling webhook"))
-        {
+        if error.has_cause(Cause::WebhookDown) {
             return Some(Self::Denial);
         }
-        // The response of an admission plugin whose cache is not filled yet.
-        let is_starting = matches!(error, ClusterError::Server { message, .. }
-            if message.contains("not yet ready to handle request"));
-        if error.is_outcome_unknown() || is_starting {
+        if error.is_outcome_unknown() || error.has_cause(Cause::ServerStarting) {
             Some(Self::Absence)
-        } else if matches!(
-            error,
-            ClusterError::Unauthorized { .. } | ClusterError::Credentials(_)
-        ) {
+        } else if error.needs_login() {
             Some(Self::Credentials)
         } else if matches!(error, ClusterError::Forbidden { .. }) {
             Some(Self::Denial)
@@ -176,6 +168,7 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::Status;
 
     #[tokio::test(start_paused = true)]
     async fn a_denial_is_retried_for_longer_after_the_server_was_away() {
@@ -204,12 +197,12 @@ mod tests {
     #[test]
     fn a_webhook_that_is_down_is_no_absent_api_server() {
         let kind_of = |message: &str| {
-            Passing::of(&ClusterError::Server {
-                server: String::new(),
-                action: String::new(),
-                code: 500,
+            let status = Status {
                 message: message.to_owned(),
-            })
+                ..Status::default()
+            };
+            let code = http::StatusCode::INTERNAL_SERVER_ERROR;
+            Passing::of(&ClusterError::from_response(code, Some(status), "", ""))
         };
         assert_eq!(
             kind_of("Internal error occurred: failed calling webhook \"policy\": EOF"),

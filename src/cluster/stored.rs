@@ -14,7 +14,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::model::Uid;
+use crate::model::{Namespace, Uid, is_terminal_phase};
+use crate::phrase::{Quote, name_or_quote};
 use crate::wire::parse_bytes;
 
 pub(crate) type Pv = Stored<PersistentVolume>;
@@ -174,7 +175,12 @@ impl Stored<Pod> {
 
     /// Whether it is scheduled, and has not ended.
     pub(crate) fn may_run(&self) -> bool {
-        self.node().is_some() && !matches!(self.phase(), "Succeeded" | "Failed")
+        self.node().is_some() && !is_terminal_phase(self.phase())
+    }
+
+    /// Whether it has mounted a PVC, or is about to. A pod that has ended only names it.
+    pub(crate) fn may_mount(&self, claim: &str) -> bool {
+        self.may_run() && self.uses_claim(claim)
     }
 
     pub(crate) fn uses_claim(&self, name: &str) -> bool {
@@ -200,12 +206,21 @@ impl Stored<Pod> {
     }
 
     /// The scheduler's reason for not scheduling it.
-    pub(crate) fn scheduling_failure(&self) -> Option<&str> {
+    pub(crate) fn scheduling_failure(&self) -> Option<Quote> {
         self.conditions()
             .iter()
             .find(|one| one.type_ == "PodScheduled" && one.status == "False")?
             .message
             .as_deref()
+            .map(Quote::new)
+    }
+
+    /// Why it does not run yet.
+    pub(crate) fn pending_reason(&self) -> String {
+        match self.scheduling_failure() {
+            Some(failure) => failure.to_string(),
+            None => name_or_quote(self.waiting_reason().unwrap_or("Pending")),
+        }
     }
 
     pub(crate) fn first_container_state(&self) -> Option<&ContainerState> {
@@ -272,6 +287,13 @@ impl Pv {
 
     pub(crate) fn claim_ref(&self) -> Option<&ObjectReference> {
         self.spec.as_ref()?.claim_ref.as_ref()
+    }
+
+    /// Whether it is bound to a PVC of this namespace, or reserved for one.
+    pub(crate) fn is_claimed_in(&self, namespace: &Namespace) -> bool {
+        self.claim_ref()
+            .and_then(|claim| claim.namespace.as_deref())
+            == Some(namespace.as_str())
     }
 
     pub(crate) fn claim_name(&self) -> &str {

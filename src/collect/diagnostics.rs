@@ -125,7 +125,7 @@ async fn read_log(
     Ok(ContainerLog {
         pod_uid: pod.meta.uid.clone(),
         container: container.clone(),
-        text,
+        text: text.into(),
     })
 }
 

@@ -2,24 +2,28 @@
 //! databases.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
-use super::{Collected, Probing, ReadRequest, skipped_gap};
+use super::{Collected, Probing, ReadRequest, read_recipients, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engines;
 use crate::model::{
-    Answer, ContainerName, Gap, NodeName, Obstacle, Pod, Probe, ProbeOutput, Resource, Snapshot,
-    Uid, Workload, parse_ordinal,
+    Answer, ContainerName, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
+    RecipientKind, Resource, Snapshot, Uid, Workload, parse_ordinal,
 };
 
-/// How many databases are queried concurrently. Each query holds a connection of the API server and
-/// of a kubelet.
+/// How many members of a namespace are queried concurrently. Each query holds a connection of the
+/// API server and of a kubelet.
 const MAX_CONCURRENT_PROBES: usize = 16;
+
+/// How many namespaces are queried concurrently. Each has its own connections, so that members that
+/// hang in one namespace do not keep the others from being queried.
+const MAX_CONCURRENT_NAMESPACES: usize = 4;
 
 /// How many kubelets are queried concurrently.
 const MAX_CONCURRENT_KUBELETS: usize = 16;
@@ -31,7 +35,7 @@ const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 /// hundreds of them.
 const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
-/// The memory for the answers of all members.
+/// The memory for the answers of all members of a namespace.
 const MAX_KEPT_BYTES: usize = 256 << 20;
 
 /// Answers up to this size are always kept.
@@ -74,7 +78,7 @@ impl SharedTimeout {
 /// never fails the whole: it becomes a gap or a failed answer.
 ///
 /// The StatefulSets of pods that the answers name as members are added to the selection, and
-/// queried too.
+/// queried too. Databases that are too large are removed from it.
 pub async fn probe_members(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -86,12 +90,13 @@ pub async fn probe_members(
         unselected,
         ..
     } = collected;
+    snapshot.skip_oversized();
     let selected: BTreeSet<Uid> = snapshot
         .workloads
         .iter()
         .map(|set| set.meta.uid.clone())
         .collect();
-    probe_selected(cluster, request, snapshot, progress).await;
+    Box::pin(probe_selected(cluster, request, snapshot, progress)).await;
     snapshot.workloads.append(unselected);
     group_by_links(
         snapshot,
@@ -101,12 +106,14 @@ pub async fn probe_members(
         },
     );
     *unselected = snapshot.select(|set| selected.contains(&set.meta.uid));
+    // The answers may have joined databases.
+    snapshot.skip_oversized();
     let queried: Vec<Workload> = snapshot
         .workloads
         .extract_if(.., |set| selected.contains(&set.meta.uid))
         .collect();
     if !snapshot.workloads.is_empty() {
-        probe_selected(cluster, request, snapshot, progress).await;
+        Box::pin(probe_selected(cluster, request, snapshot, progress)).await;
     }
     snapshot.workloads.extend(queried);
     snapshot.sort();
@@ -186,7 +193,7 @@ async fn read_usage(
 
 /// The pods of the selected StatefulSets, each with its StatefulSet.
 pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &Pod)> {
-    let sets: std::collections::BTreeMap<_, _> = snapshot
+    let sets: BTreeMap<_, _> = snapshot
         .workloads
         .iter()
         .map(|set| (&set.meta.uid, set))
@@ -198,9 +205,16 @@ pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &
 }
 
 /// A query to be sent.
+#[derive(Clone)]
 pub(super) struct PendingProbe {
     pub(super) pod: Pod,
     pub(super) probe: Probe,
+}
+
+impl PendingProbe {
+    fn has_output(&self, output: &ProbeOutput) -> bool {
+        output.pod_uid == self.pod.meta.uid && output.id == self.probe.id
+    }
 }
 
 /// Queries only the databases of the selected StatefulSets.
@@ -212,7 +226,50 @@ pub(super) async fn probe_databases(
     run_probes(cluster, request, pending_probes(snapshot, request)).await
 }
 
+/// Sends the queries. Those that have met a sentinel with a password are repeated with the pods
+/// that may get it: few databases need that list of all pods of their namespace.
 async fn run_probes(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    queries: Vec<PendingProbe>,
+) -> Snapshot {
+    let kind = RecipientKind::Sentinels;
+    let repeatable: Vec<PendingProbe> = queries
+        .iter()
+        .filter(|query| RecipientKind::needed_by(&query.probe.argv) == Some(kind))
+        .cloned()
+        .collect();
+    let mut snapshot = Box::pin(send_probes(cluster, request, queries)).await;
+
+    let mut by_namespace: BTreeMap<Namespace, Vec<PendingProbe>> = BTreeMap::new();
+    for query in repeatable {
+        let answer = snapshot
+            .probes
+            .iter()
+            .find(|output| query.has_output(output));
+        if answer.is_some_and(engines::has_withheld_password) {
+            let namespace = query.pod.meta.namespace.clone();
+            by_namespace.entry(namespace).or_default().push(query);
+        }
+    }
+
+    let mut repeated = Vec::new();
+    for (namespace, queries) in by_namespace {
+        // Without the table, the first answers stay: the state of those sentinels is unknown.
+        let Ok(table) = Box::pin(read_recipients(cluster, &namespace, kind, &[])).await else {
+            continue;
+        };
+        for mut query in queries {
+            snapshot.probes.retain(|output| !query.has_output(output));
+            query.probe.argv = table.add_to(&query.probe.argv);
+            repeated.push(query);
+        }
+    }
+    snapshot.merge(Box::pin(send_probes(cluster, request, repeated)).await);
+    snapshot
+}
+
+async fn send_probes(
     cluster: &Cluster,
     request: &ReadRequest,
     queries: Vec<PendingProbe>,
@@ -226,8 +283,28 @@ async fn run_probes(
         }
     };
     let shared_timeout = SharedTimeout::new(timeout);
+    let mut by_namespace: BTreeMap<_, Vec<PendingProbe>> = BTreeMap::new();
+    for query in queries {
+        let namespace = query.pod.meta.namespace.clone();
+        by_namespace.entry(namespace).or_default().push(query);
+    }
+    snapshot.probes = stream::iter(by_namespace.into_values())
+        .map(|queries| probe_namespace(cluster, request, queries, &shared_timeout))
+        .buffer_unordered(MAX_CONCURRENT_NAMESPACES)
+        .concat()
+        .await;
+    snapshot
+}
+
+async fn probe_namespace(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    queries: Vec<PendingProbe>,
+    shared_timeout: &SharedTimeout,
+) -> Vec<ProbeOutput> {
+    let timeout = shared_timeout.timeout;
     let kept_bytes = Cell::new(0);
-    snapshot.probes = stream::iter(queries)
+    stream::iter(queries)
         .map(async |query| {
             let PendingProbe { pod, probe } = &query;
             let answer = if let Probing::Repeatedly(_) = request.probe {
@@ -247,12 +324,11 @@ async fn run_probes(
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
-        .await;
-    snapshot
+        .await
 }
 
 /// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so
-/// that the pods of one user cannot hide the state of all others.
+/// that the pods of one database cannot hide the state of all others.
 fn within_budget(answer: Answer, kept_bytes: &Cell<usize>) -> Answer {
     let Answer::Ended { stdout, stderr, .. } = &answer else {
         return answer;

@@ -7,6 +7,7 @@ mod members;
 mod migration;
 mod permissions;
 mod poolers;
+mod recipients;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -19,11 +20,11 @@ use crate::analyze::{
 };
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{
-    Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload,
+    Gap, HELPER_LABEL, Namespace, NodeName, Oversized, Pod, PodName, Resource, Snapshot, Workload,
     WorkloadName,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::{RequiredReads, WorkloadRef, ask_for_cluster_role};
+use crate::plan::{RequiredReads, WorkloadRef, ask_for_nodes_role};
 use crate::wire::{self, Object};
 pub use data_loss::measure_data_loss;
 pub use diagnostics::{Diagnostics, read_diagnostics};
@@ -31,7 +32,9 @@ pub(crate) use members::members;
 use members::probe_databases;
 pub use members::probe_members;
 use migration::{read_attachments, read_unreachable_nodes};
+pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
+pub(crate) use recipients::read_recipients;
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -147,7 +150,7 @@ pub async fn read_cluster(
             .select(|set| matching.contains(&set.meta.uid));
     }
     if lacks_requested_sets(&collected.snapshot, request) {
-        read_operator_pods(cluster, request, keep, &mut collected).await?;
+        Box::pin(read_operator_pods(cluster, request, keep, &mut collected)).await?;
     }
     if !request.hooks {
         collected
@@ -162,12 +165,12 @@ pub async fn read_cluster(
         collected.unselected.extend(others);
     }
     if !matches!(request.probe, Probing::No(_)) {
-        poolers::read_pods(cluster, request, keep, &mut collected).await?;
+        Box::pin(poolers::read_pods(cluster, request, keep, &mut collected)).await?;
     }
     if needs_events(&collected.snapshot) {
         progress("reading events");
-        read_events(cluster, request, keep, &mut collected).await?;
-        read_pods_in_place_of_missing(cluster, keep, &mut collected).await?;
+        Box::pin(read_events(cluster, request, keep, &mut collected)).await?;
+        Box::pin(read_pods_in_place_of_missing(cluster, keep, &mut collected)).await?;
     } else {
         collected.snapshot.record_gap(skipped_gap(
             Resource::Events,
@@ -175,8 +178,8 @@ pub async fn read_cluster(
         ));
     }
     if request.attachments {
-        read_attachments(cluster, keep, &mut collected).await?;
-        read_unreachable_nodes(cluster, keep, &mut collected).await?;
+        Box::pin(read_attachments(cluster, keep, &mut collected)).await?;
+        Box::pin(read_unreachable_nodes(cluster, keep, &mut collected)).await?;
     } else {
         let migration_only = [
             Resource::Attachments,
@@ -222,6 +225,7 @@ pub async fn read_part(
     snapshot
         .workloads
         .retain(|set| request.names.contains(&set.name()));
+    require_examinable(&snapshot)?;
     let labels = match &snapshot.workloads[..] {
         [] => return Ok(snapshot),
         [set] => set
@@ -330,25 +334,65 @@ pub(crate) async fn find_statefulset(
     workload: &WorkloadRef,
 ) -> Result<Option<Workload>, ClusterError> {
     let scope = Scope::One(workload.namespace.clone());
-    let named = format!("metadata.name={}", workload.name);
+    let mut found =
+        read_named::<wire::StatefulSet>(cluster, &scope, workload.name.as_str()).await?;
+    Ok(found.workloads.pop())
+}
+
+/// Adds the node and the PVs of one pod to a snapshot that has its PVCs. A cluster may have
+/// thousands of both.
+pub(crate) async fn read_placement_of(
+    cluster: &Cluster,
+    snapshot: &mut Snapshot,
+    member: &PodName,
+) -> Result<(), ClusterError> {
+    let Some(pod) = snapshot.pods.iter().find(|pod| pod.name() == *member) else {
+        return Ok(());
+    };
+    let mut found = Snapshot::default();
+    if let Some(node) = &pod.node {
+        found.merge(read_named::<wire::Node>(cluster, &Scope::All, node.as_str()).await?);
+    }
+    for claim in &snapshot.claims {
+        if pod.claims.iter().any(|(_, name)| *name == claim.name())
+            && let Some(volume) = &claim.volume
+        {
+            found.merge(read_named::<wire::Volume>(cluster, &Scope::All, volume.as_str()).await?);
+        }
+    }
+    snapshot.merge(found);
+    Ok(())
+}
+
+/// Reads one object with the permission to list.
+async fn read_named<T: Object>(
+    cluster: &Cluster,
+    scope: &Scope,
+    name: &str,
+) -> Result<Snapshot, ClusterError> {
+    let named = format!("metadata.name={name}");
     let filter = Filter {
         labels: None,
         fields: Some(&named),
     };
-    let mut found = Box::pin(read::<wire::StatefulSet>(
-        cluster,
-        &scope,
-        filter,
-        Keep::Nothing,
-    ))
-    .await?;
-    Ok(found.snapshot.workloads.pop())
+    let found = Box::pin(read::<T>(cluster, scope, filter, Keep::Nothing)).await?;
+    Ok(found.snapshot)
 }
 
 /// Refuses an incomplete list of StatefulSets: one that is not in it may exist.
 fn require_all_sets(snapshot: &Snapshot) -> Result<(), ClusterError> {
     let gap = snapshot.gap(Resource::StatefulSets);
     gap.map_or(Ok(()), |gap| Err(ClusterError::Malformed(gap.to_string())))
+}
+
+/// Refuses the snapshot of one database that has become too large during a run.
+pub(crate) fn require_examinable(snapshot: &Snapshot) -> Result<(), ClusterError> {
+    let sets: Vec<&Workload> = snapshot.workloads.iter().collect();
+    let skipped = snapshot.skipped.first().cloned();
+    match skipped.or_else(|| Oversized::of(&sets, &[])) {
+        Some(oversized) => Err(ClusterError::Conflict(oversized.to_string())),
+        None => Ok(()),
+    }
 }
 
 /// Reads the nodes of pods whose grace period has expired, one by one: these are few, and a cluster
@@ -561,7 +605,7 @@ pub fn select_on_node(
         if gap.needs_cluster_role() {
             return Err(ClusterError::Blocked(text!(
                 "{message}; {}",
-                ask_for_cluster_role()
+                ask_for_nodes_role()
             )));
         }
         return Err(ClusterError::Conflict(message));

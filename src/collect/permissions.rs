@@ -1,10 +1,11 @@
-//! The permission that decides how a failed primary is fenced.
+//! Asks the API server for the permissions of the user.
 
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::model::Snapshot;
+use crate::cluster::{Cluster, ClusterError};
+use crate::model::{Namespace, Snapshot};
+use crate::plan::Permission;
 
 /// Sets [`Snapshot::are_volumes_read_only`]. A review that fails must not block a failover, and the
 /// permissions of a plan are checked again before it runs.
@@ -13,12 +14,30 @@ pub async fn review_volume_access(cluster: &Cluster, snapshot: &mut Snapshot) {
         return;
     }
 
-    // With a namespace, the review would count a RoleBinding, which grants nothing on PVs.
-    let attributes = json!({"verb": "patch", "resource": "persistentvolumes"});
-    let request = json!({"spec": {"resourceAttributes": attributes}});
-    if let Ok(review) = cluster.review::<SelfSubjectAccessReview>(request).await
-        && let Some(status) = &review.status
-    {
-        snapshot.are_volumes_read_only = !status.allowed;
+    let patch = Permission::new("patch", "", "persistentvolumes");
+    if let Ok(may_patch) = is_allowed(cluster, &Namespace::default(), &patch).await {
+        snapshot.are_volumes_read_only = !may_patch;
     }
+}
+
+/// Whether the user has a permission.
+pub(crate) async fn is_allowed(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    permission: &Permission,
+) -> Result<bool, ClusterError> {
+    // With a namespace, a RoleBinding would count for objects that are in none.
+    let namespace = if permission.is_cluster_scoped() {
+        ""
+    } else {
+        namespace.as_str()
+    };
+    let attributes = json!({
+        "namespace": namespace, "verb": permission.verb, "group": permission.group,
+        "resource": permission.resource, "subresource": permission.subresource,
+    });
+    let review = cluster
+        .review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}}))
+        .await?;
+    Ok(review.status.as_ref().is_some_and(|status| status.allowed))
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::members::PendingProbe;
 use super::{Collected, Keep, POD_LABEL, ReadRequest, read};
-use crate::analyze::facts::poolers::proxy;
+use crate::analyze::facts::poolers::{proxy, proxy_kind};
+use crate::analyze::is_for_writes;
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::engines::{self, pgbouncer, pgpool};
-use crate::model::{Namespace, Pod, Resource, Snapshot, Workload};
+use crate::model::{Namespace, Pod, Resource, Service, Snapshot, Workload};
 use crate::wire;
 
 /// The selected StatefulSets whose clients may use a pooler.
@@ -25,8 +26,32 @@ fn namespaces(snapshot: &Snapshot, request: &ReadRequest) -> BTreeSet<Namespace>
         .collect()
 }
 
-/// Adds the pods with PgBouncer that belong to no StatefulSet, with one request for each namespace
-/// that has PostgreSQL.
+/// The Services of a namespace through which a member may log in: those of members and of proxies.
+fn login_services(
+    snapshot: &Snapshot,
+    request: &ReadRequest,
+    namespace: &Namespace,
+) -> Vec<Service> {
+    let sets: Vec<&Workload> = pooled(snapshot, request)
+        .filter(|set| set.meta.namespace == *namespace)
+        .collect();
+    let members = snapshot.pods_of(&sets);
+    let is_used = |service: &&Service| {
+        proxy_kind(service).is_some()
+            || is_for_writes(service)
+            || members.iter().any(|pod| service.selects(pod))
+    };
+    snapshot
+        .services
+        .iter()
+        .filter(|service| service.meta.namespace == *namespace)
+        .filter(is_used)
+        .cloned()
+        .collect()
+}
+
+/// Adds the pods of no StatefulSet that run PgBouncer or are behind [`login_services`], with one
+/// request for each namespace that has PostgreSQL.
 pub(super) async fn read_pods(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -35,6 +60,11 @@ pub(super) async fn read_pods(
 ) -> Result<(), ClusterError> {
     let others = format!("!{POD_LABEL}");
     for namespace in namespaces(&collected.snapshot, request) {
+        let services = login_services(&collected.snapshot, request, &namespace);
+        let is_needed = |pod: &Pod| {
+            pgbouncer::container(pod).is_some()
+                || services.iter().any(|service| service.selects(pod))
+        };
         let filter = Filter {
             labels: Some(&others),
             fields: None,
@@ -42,9 +72,7 @@ pub(super) async fn read_pods(
         let pods = read::<wire::Pod>(cluster, &Scope::One(namespace), filter, keep)
             .await
             .map(|mut all| {
-                all.snapshot
-                    .pods
-                    .retain(|pod| pgbouncer::container(pod).is_some());
+                all.snapshot.pods.retain(is_needed);
                 let Collected {
                     snapshot, objects, ..
                 } = &mut all;
@@ -87,7 +115,7 @@ pub(super) fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<
             probe: pgbouncer::probe(container),
         });
     let through_pgpool = pooled(snapshot, request).filter_map(|set| {
-        let service = proxy(&snapshot.services, set).filter(|name| name.ends_with("pgpool"))?;
+        let service = proxy(snapshot, set).filter(|service| service.host().ends_with("pgpool"))?;
         let pod = snapshot
             .pods_of(&[set])
             .into_iter()
@@ -96,7 +124,7 @@ pub(super) fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<
         let container = engines::container(engine, set, pod, request.container.as_deref())?;
         Some(PendingProbe {
             pod: pod.clone(),
-            probe: pgpool::probe(&container, service),
+            probe: pgpool::probe(&container, &service),
         })
     });
     of_pgbouncer.chain(through_pgpool).collect()

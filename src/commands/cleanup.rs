@@ -21,7 +21,7 @@ use crate::model::{
     WorkloadName, kept_claim, parse_ordinal, relocation_taint_value,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::{Run, WorkloadRef};
+use crate::plan::{Origin, Run, WorkloadRef};
 use crate::planner::{self, Cleanup};
 
 /// Arguments of `cleanup`.
@@ -78,6 +78,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         probe_timeout,
         snapshot: false,
         supersedes: None,
+        origin: Origin::Own,
     };
     let input = PlanInput {
         attachments: true,
@@ -88,11 +89,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let journals = context
         .journals(cluster, workload.clone(), &args.change.journal_args)
         .await;
-    change.ensure_no_unfinished_run(&journals, None).await?;
-    let found = journals
-        .runs()
-        .await
-        .map_err(|error| journal_failure(&error))?;
+    let found = change.ensure_no_unfinished_run(&journals, None).await?;
     let request = Cleanup {
         member,
         overrides: args.allow.overrides(),

@@ -296,6 +296,7 @@ impl TypedWords {
         Some(
             sets.iter()
                 .flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal).0))
+                .take(crate::model::MAX_MEMBERS)
                 .collect(),
         )
     }

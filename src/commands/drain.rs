@@ -98,7 +98,7 @@ pub(super) async fn drain(
     };
     let change = &command.migrations.change;
     let node = &settings.node;
-    Box::pin(command.resume_unfinished()).await?;
+    let earlier = Box::pin(command.resume_unfinished()).await?;
 
     let (sets, outline) = Box::pin(command.outline()).await?;
     let plans = outline.plans().collect::<Vec<_>>();
@@ -122,13 +122,9 @@ pub(super) async fn drain(
     let mut databases: Vec<_> = databases
         .map(|(set, database)| Confirmed::new(&command, set, database, consent))
         .collect();
-    let result = Box::pin(command.run_stages(&mut databases)).await;
-    result.map_err(|failure| {
-        failure.hint(text!(
-            "{} continues with all databases",
-            command.command_line()
-        ))
-    })?;
+    if let Err(failure) = Box::pin(command.run_stages(&mut databases)).await {
+        return Err(Box::pin(command.with_next_steps(failure)).await);
+    }
 
     // Other pods may have been scheduled on the node before it was cordoned.
     require_none(&command.remaining().await?, settings).map_err(|failure| {
@@ -150,6 +146,9 @@ pub(super) async fn drain(
             failure.hint(again)
         }
     })?;
+    if let Some(failure) = earlier {
+        return Err(failure);
+    }
     command.report(&outline, started.elapsed())
 }
 
@@ -200,6 +199,35 @@ impl DrainCommand<'_> {
         )
     }
 
+    /// Adds how to continue a drain that has stopped, and how to end its cordon.
+    async fn with_next_steps(&self, failure: Failure) -> Failure {
+        let failure = failure.hint(text!(
+            "{} continues with all databases",
+            self.command_line()
+        ));
+        if matches!(
+            failure.kind,
+            FailureKind::Interrupted | FailureKind::Unreachable
+        ) {
+            return failure;
+        }
+        let Ok(snapshot) = self.read_objects(true).await else {
+            return failure;
+        };
+        let node = &self.settings.node;
+        if !snapshot
+            .nodes
+            .iter()
+            .any(|found| found.name() == *node && found.unschedulable)
+        {
+            return failure;
+        }
+        failure.hint(text!(
+            "{node} stays cordoned until you run {}",
+            kubectl("uncordon {}", &[node])
+        ))
+    }
+
     fn scope_flag(&self) -> String {
         match &self.scope {
             Scope::All => "-A".to_owned(),
@@ -227,7 +255,7 @@ impl DrainCommand<'_> {
             Err(error @ ClusterError::Forbidden { .. }) => {
                 return Err(Failure::from(error).hint(text!(
                     "pass -n for the members of one namespace; to cordon the node, {}",
-                    plan::ask_for_cluster_role()
+                    plan::ask_for_nodes_role()
                 )));
             }
             collected => collected?.snapshot,
@@ -241,8 +269,10 @@ impl DrainCommand<'_> {
         }
     }
 
-    /// Finishes the runs of an earlier drain of the node. Their members may have left it already.
-    async fn resume_unfinished(&self) -> Result<(), Failure> {
+    /// Finishes this machine's runs of an earlier drain of the node. Their members may have left it
+    /// already. A run that fails holds up no other database; the result is the failure with which
+    /// the drain then ends.
+    async fn resume_unfinished(&self) -> Result<Option<Failure>, Failure> {
         let change = &self.migrations.change;
         let snapshot = self.read_objects(false).await?;
         let namespace = change.context.namespaces.journal_namespace();
@@ -257,10 +287,16 @@ impl DrainCommand<'_> {
                 Ok(runs) => found.extend(sets.iter().zip(runs)),
                 // This user cannot have started a run there.
                 Err(JournalError::Cluster(ClusterError::Forbidden { .. })) => {}
-                Err(error) => return Err(journal_failure(&error)),
+                // If a member of that namespace is on the node, the outline shows that it stays.
+                Err(error) => change.context.ui.warn(&text!(
+                    "the runs in {} are unknown: {}",
+                    sets[0].meta.namespace,
+                    journal_failure(&error).message
+                )),
             }
         }
 
+        let mut failed = None;
         for (set, runs) in found {
             let Some(stored) = runs.unfinished() else {
                 continue;
@@ -276,23 +312,56 @@ impl DrainCommand<'_> {
                 continue;
             }
 
+            // A run that is not resumed here appears in the outline, as the reason why its members
+            // stay.
+            let name = format!(
+                "run {} of {} in {}",
+                stored.id,
+                set.display(),
+                set.meta.namespace
+            );
+            if run.is_foreign() {
+                change.context.ui.warn(&format!(
+                    "{name} was not recorded on this machine, and is not resumed"
+                ));
+                continue;
+            }
+            if !change.applies_changes() {
+                continue;
+            }
+
             let mut journals = self.migrations.journals(set).await;
             journals.switch_to(&run.plan);
             journals.location = stored.location;
-            // A run that is not resumed here appears in the outline, as the reason why its members
-            // stay.
-            if change.applies_changes() && change.require_named(run, false, &journals).is_ok() {
-                Box::pin(change.resume(
-                    run,
-                    &self.migrations.request.overrides,
-                    None,
-                    &journals,
-                    self.interrupt,
-                ))
-                .await?;
+            let overrides = &self.migrations.request.overrides;
+            match Box::pin(change.resume(run, overrides, None, &journals, self.interrupt)).await {
+                Ok(()) => {}
+                Err(failure)
+                    if self.interrupt.is_requested()
+                        || failure.kind == FailureKind::Interrupted =>
+                {
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    self.print_failure(&failure);
+                    let message = text!("{name} was not completed: {}", failure.message);
+                    failed = Some(Failure { message, ..failure });
+                }
             }
         }
-        Ok(())
+        Ok(failed)
+    }
+
+    fn print_failure(&self, failure: &Failure) {
+        let ui = &self.migrations.change.context.ui;
+        if let Some(outage) = &failure.outage {
+            ui.error(outage);
+        }
+        ui.error(&failure.message);
+        ui.print_stderr(&failure.details);
+        for hint in &failure.hints {
+            ui.hint(hint);
+        }
     }
 
     /// Plans for all databases on the node; also returns a StatefulSet of each.
@@ -307,11 +376,8 @@ impl DrainCommand<'_> {
         let previews = stream::iter(&sets)
             .map(|set| Box::pin(self.preview(set)))
             .buffered(MAX_CONCURRENT_DATABASES);
-        let databases = previews
-            .collect::<Vec<_>>()
-            .await
-            .into_iter()
-            .collect::<Result<_, _>>()?;
+        let previews = previews.collect::<Vec<_>>().await;
+        let databases = self.isolate_failures(&snapshot, &sets, previews)?;
         let node = self.settings.node.clone();
         let cluster = Some(change.cluster.display().clone());
         Ok((
@@ -323,6 +389,43 @@ impl DrainCommand<'_> {
                 databases,
             },
         ))
+    }
+
+    /// The members of a database that cannot be planned stay, and the other databases are drained.
+    /// If none can be planned, the cause is probably the user's own, such as a missing permission.
+    fn isolate_failures(
+        &self,
+        snapshot: &Snapshot,
+        sets: &[Workload],
+        previews: Vec<Result<Database, Failure>>,
+    ) -> Result<Vec<Database>, Failure> {
+        if previews.iter().all(Result::is_err) {
+            return previews.into_iter().collect();
+        }
+
+        let on_node = crate::analyze::members_on(snapshot, &self.settings.node);
+        let mut databases = Vec::new();
+        for (set, preview) in sets.iter().zip(previews) {
+            match preview {
+                Ok(database) => databases.push(database),
+                Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
+                Err(failure) => {
+                    let objections =
+                        objections_of(failure, self.migrations.change.context.ui.flags());
+                    let members = on_node
+                        .iter()
+                        .filter(|(owner, _)| owner.is_in_database_of(set))
+                        .map(|(_, pod)| Departure::unplanned(pod.name(), objections.clone()));
+                    databases.push(Database {
+                        namespace: set.meta.namespace.clone(),
+                        name: set.database_name().to_owned(),
+                        members: members.collect(),
+                        plans: Vec::new(),
+                    });
+                }
+            }
+        }
+        Ok(databases)
     }
 
     /// Plans the runs of one database. A member with a run that would be refused stays.
@@ -356,8 +459,10 @@ impl DrainCommand<'_> {
             };
             match planned {
                 Ok(own) => plans.extend(own),
+                // Journals that cannot be listed block only their database, too.
                 Err(failure)
-                    if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) =>
+                    if unfinished.is_some()
+                        || matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) =>
                 {
                     departure.objections =
                         objections_of(failure, self.migrations.change.context.ui.flags());
@@ -519,22 +624,8 @@ impl DrainCommand<'_> {
         // The last failure is returned, and the others are printed here.
         failures.dedup();
         let last = failures.pop();
-        for Failure {
-            outage,
-            message,
-            details,
-            hints,
-            ..
-        } in failures
-        {
-            if let Some(outage) = &outage {
-                change.context.ui.error(outage);
-            }
-            change.context.ui.error(&message);
-            change.context.ui.print_stderr(&details);
-            for hint in &hints {
-                change.context.ui.hint(hint);
-            }
+        for failure in &failures {
+            self.print_failure(failure);
         }
         if let Some(failure) = last {
             return Err(failure);

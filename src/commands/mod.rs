@@ -115,7 +115,7 @@ impl PluginCommand {
             .change_args()
             .filter(|args| args.data_format().is_some())
             .cloned();
-        let result = self.dispatch(context).await;
+        let result = Box::pin(self.dispatch(context)).await;
         if let Some(args) = for_scripts {
             context.print_result(result.as_ref().err(), args.is_dry_run());
         }
@@ -149,7 +149,7 @@ impl PluginCommand {
     async fn dispatch(self, context: &Context) -> Result<(), Failure> {
         match self {
             Self::Status(args) => status::run(args, context).await,
-            Self::Report(args) => report::run(args, context).await,
+            Self::Report(args) => Box::pin(report::run(args, context)).await,
             Self::ScaleDown(args) => Box::pin(scale_down::run(args, context)).await,
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,

@@ -21,7 +21,7 @@ use crate::model::{
     DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
 };
 use crate::phrase::{kubectl, list, text};
-use crate::plan::{Plan, RequiredReads, Timeout, WorkloadRef};
+use crate::plan::{Origin, Plan, RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -52,6 +52,7 @@ impl PlanArgs {
             probe_timeout,
             snapshot: self.snapshot,
             supersedes: None,
+            origin: Origin::Own,
         }
     }
 }
@@ -121,6 +122,9 @@ impl PlanInput {
             };
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
+        if let Some(skipped) = collected.snapshot.skipped.first() {
+            return Err(Failure::refused(skipped.to_string()));
+        }
 
         if collected
             .snapshot

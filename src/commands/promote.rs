@@ -1,11 +1,12 @@
 //! `promote`: makes another member the primary, by switchover or failover.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::Duration;
 
 use super::Context;
-use super::change::{Change, accept, not_confirmed, run_id};
+use super::change::{Change, accept, not_confirmed, run_id, warn_foreign};
 use super::journal_args::journal_failure;
 use super::names::find_one;
 use super::namespace_args::KINDS;
@@ -17,7 +18,6 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::Journals;
 use crate::model::{NodeName, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
@@ -72,6 +72,9 @@ pub struct Args {
     /// Timeout of each step [default: depends on the step]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
+    /// With --yes, the abandoned run of another machine from which a repair may take steps
+    #[arg(long, value_name = "ID", hide_short_help = true)]
+    run: Option<String>,
     #[command(flatten)]
     pub(super) plan: PlanArgs,
 }
@@ -144,7 +147,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             .map(|word| parse_member(sets, word))
             .transpose()?,
         last_promoted: runs.last_promoted().cloned(),
-        last_fencing: runs.last_fencing().cloned(),
+        last_fencing: runs.last_fencing(),
         abandoned: runs.abandoned_promotion().cloned(),
         ..args.request()
     };
@@ -174,7 +177,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             command.recover(workload, &recovery).await
         }
         Choice::Method(method) => {
-            let build_plan = async || command.plan_again(&method, requested, &journals).await;
+            command.require_named_journal(&method, args.run.as_deref())?;
+            let build_plan = async || command.plan_again(&method, requested).await;
             change
                 .plan_and_run(workload, &request.overrides, build_plan)
                 .await
@@ -210,7 +214,7 @@ impl Args {
         Promote {
             expected: None,
             last_promoted: None,
-            last_fencing: None,
+            last_fencing: BTreeMap::new(),
             abandoned: None,
             is_unattended,
             overrides: self.allow.overrides(),
@@ -433,12 +437,29 @@ impl PromoteCommand<'_> {
             .map_err(still_fenced)
     }
 
+    /// A repair takes steps from the journal of an abandoned run, so it needs the same consent as
+    /// a `resume` of that run.
+    fn require_named_journal(
+        &self,
+        method: &Method<'_>,
+        named: Option<&str>,
+    ) -> Result<(), Failure> {
+        if let Method::Repair(_) = method
+            && let Some(run) = &self.request.abandoned
+            && run.is_foreign()
+        {
+            self.change
+                .require_named(run, named == Some(run.plan.id.0.as_str()))?;
+            warn_foreign(&self.change.context.ui, run);
+        }
+        Ok(())
+    }
+
     /// Plans the `chosen` method from a new snapshot. Another method never takes its place.
     async fn plan_again(
         &self,
         chosen: &Method<'_>,
         requested: Option<&PodName>,
-        journals: &Journals<'_>,
     ) -> Result<Plan, Failure> {
         let refused = |refusal| self.change.refusal_failure(&refusal);
         let snapshot = self.read().await?;
@@ -456,19 +477,20 @@ impl PromoteCommand<'_> {
             .plan(&situation, self.request, run_id(now), now)
             .map_err(refused)?;
 
-        // A repair takes the addresses of Services without selector from the journal of an
-        // abandoned run, which may be forged.
+        // A repair takes addresses and cleanup commands from the journal of an abandoned run, which
+        // may be forged.
         if let Method::Repair(_) = method
             && let Some(run) = &self.request.abandoned
         {
-            let effects = plan.steps().map(|step| &step.effect);
-            let stored: Vec<_> = effects
-                .filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. }))
-                .collect();
-            let scope = self
-                .change
-                .check_scope(&plan, &stored, run, journals)
-                .await?;
+            plan.origin = run.plan.origin;
+            let mut stored = plan.footprint().steps;
+            stored.retain(|effect| {
+                if let Effect::Command { operation, .. } = effect {
+                    return crate::engines::is_cleanup(operation);
+                }
+                matches!(effect, Effect::ReplaceEndpoint { .. })
+            });
+            let scope = self.change.check_scope(&plan, &stored, run).await?;
             plan.accepted
                 .extend(accept(&self.request.overrides, scope)?);
         }

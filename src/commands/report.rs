@@ -1,6 +1,7 @@
 //! `report`: saves everything that `status` reads to one file, without secrets.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -122,6 +123,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
+    for skipped in &snapshot.skipped {
+        context.ui.warn(&skipped.to_string());
+    }
     snapshot.probes = redacted_probes(&snapshot, &request, &criteria);
     objects.retain(|object| is_related(object, &snapshot, &scope));
     let contents = describe_contents(&objects, snapshot.probes.len());
@@ -227,17 +231,39 @@ fn describe_contents(objects: &[Value], answers: usize) -> String {
     )
 }
 
-/// Writes a file. A new one is readable only by its owner.
+/// Replaces a file or a link by a file that only its owner can read. A change of the mode would not
+/// be enough: another user may own the old file, or have it open.
 fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     let mut options = std::fs::OpenOptions::new();
+    options.write(true);
+    if is_device(path)? {
+        return options.open(path)?.write_all(text.as_bytes());
+    }
+
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(path)?
-        .write_all(text.as_bytes())
+    let random = RandomState::new().hash_one(());
+    let temporary = path.with_file_name(format!(".kubectl-stateful-{random:016x}"));
+    let written = options
+        .create_new(true)
+        .open(&temporary)?
+        .write_all(text.as_bytes());
+    let replaced = written.and_then(|()| std::fs::rename(&temporary, path));
+    if replaced.is_err() {
+        // The first error is the one to report.
+        let _ = std::fs::remove_file(&temporary);
+    }
+    replaced
+}
+
+/// Whether a path is like `/dev/null` or `/dev/stdout`, which root must not replace. Its directory
+/// decides, because another user can put a pipe or a link to one into `/tmp`.
+fn is_device(path: &Path) -> std::io::Result<bool> {
+    let mut directory = std::path::absolute(path)?;
+    directory.pop();
+    Ok(["/dev", "/dev/fd", "/proc/self/fd"]
+        .map(Path::new)
+        .contains(&directory.as_path()))
 }
 
 fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Failure> {
@@ -247,7 +273,8 @@ fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Fa
             format!("cannot access {}: {error}", file.display()),
         )
     })?;
-    if !exists || yes {
+    let is_taken = exists || file.is_symlink();
+    if !is_taken || yes {
         return Ok(());
     }
     if !context.ui.can_ask() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools;
 
 use super::Context;
-use super::change::{Change, ChangeArgs};
+use super::change::{Change, ChangeArgs, warn_foreign};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
 use super::names::find_all;
@@ -15,9 +15,8 @@ use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
-use crate::model::Rule;
 use crate::phrase::{self, kubectl, text};
-use crate::plan::{Goal, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
+use crate::plan::{Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
 use crate::view::run_list::RunList;
@@ -127,6 +126,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         probe_timeout: None,
         snapshot: false,
         supersedes: None,
+        origin: Origin::Own,
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
@@ -156,7 +156,7 @@ async fn resume_selected(
         can_continue,
     )
     .await?;
-    change.require_named(&run, args.run.is_some(), journals)?;
+    change.require_named(&run, args.run.is_some())?;
 
     // A migrated member may have started on its new volumes since the undo was interrupted: then
     // the migration itself continues.
@@ -175,10 +175,9 @@ async fn resume_selected(
             Run::is_unfinished,
         )
         .await?;
-        change.require_named(&run, false, journals)?;
+        change.require_named(&run, false)?;
     }
 
-    let is_trusted = journals.is_own(&run) || allow.overrides().allows(Rule::Journal);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
         Box::pin(change.resume(&run, &allow.overrides(), args.volume, journals, interrupt)).await?;
@@ -193,20 +192,24 @@ async fn resume_selected(
     if run.is_unfinished() && (!change.applies_changes() || is_undo) {
         return Ok(());
     }
-    if !is_trusted && let Some(part) = sequence.foreign_part() {
+    // No override applies: the command itself does the same, with the options of its user.
+    if !run.has_resumable_sequence() {
+        let part = sequence.touches().iter().join(" and ");
         let message = format!(
             "run {} was not recorded on this machine, and names {part}",
             run.plan.id
         );
-        let command = if run.plan.drain().is_some() {
-            "drain"
-        } else {
-            "migrate"
-        };
-        let hint = format!("repeat the `{command}` command for the remaining members");
+        let hint = "if you know of this `drain`, repeat it for the remaining members";
         return Err(Failure::new(FailureKind::Refused, message).hint(hint));
     }
 
+    if run.is_foreign() && !run.is_unfinished() {
+        warn_foreign(&change.context.ui, &run);
+    }
+    let change = &Change {
+        origin: run.plan.origin,
+        ..*change
+    };
     let resume = resume_hint(&journals.workload, journals.location);
     let hint = text!(
         "the {} is only partly done; before any other change, you can {}",
@@ -304,6 +307,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         probe_timeout: None,
         snapshot: false,
         supersedes: None,
+        origin: Origin::Own,
     };
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
@@ -359,7 +363,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         ));
     }
 
-    let mut result = change.require_named(&run, args.run.is_some(), &journals);
+    let mut result = change.require_named(&run, args.run.is_some());
     if result.is_ok() {
         result = Box::pin(change.undo(&run, &allow.overrides(), args.volume, &journals)).await;
     }
@@ -406,12 +410,13 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let detail = if journals.is_own(&run) {
-            Detail::Checks
-        } else {
-            Detail::Operations
-        };
-        let text = plan::plan(&run.plan, detail, &screen) + "\n" + &plan::run(&run, &screen);
+        let mut text = plan::plan(&run.plan, Detail::Checks, &screen);
+        if run.is_foreign() {
+            warn_foreign(&context.ui, &run);
+            text += &plan::footprint(&run.plan, &run.plan.footprint(), &screen);
+        }
+        text.push('\n');
+        text += &plan::run(&run, &screen);
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }
@@ -592,10 +597,21 @@ async fn all_runs(
         .into_iter()
         .into_group_map_by(|set| set.namespace.clone());
     let mut found = Vec::new();
+    let mut failures = Vec::new();
+    let namespaces = by_namespace.len();
     for (namespace, sets) in BTreeMap::from_iter(by_namespace) {
-        found.extend(
-            runs_in_namespace(&Scope::One(namespace), sets, location, context, cluster).await?,
-        );
+        let scope = Scope::One(namespace.clone());
+        match runs_in_namespace(&scope, sets, location, context, cluster).await {
+            Ok(runs) => found.extend(runs),
+            Err(failure) if failures.len() + 1 == namespaces => return Err(failure),
+            Err(failure) => failures.push((namespace, failure)),
+        }
+    }
+    for (namespace, failure) in failures {
+        context.ui.warn(&text!(
+            "the runs in {namespace} are unknown: {}",
+            failure.message
+        ));
     }
     Ok(found)
 }

@@ -1,8 +1,10 @@
 //! The output of a probe, or the reason why there is none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use crate::model::{Answer, Known, Pod, ProbeOutput};
+use crate::phrase::Quote;
 
 /// Replaces free text in a snapshot.
 pub(crate) const REMOVED: &str = "(removed)";
@@ -35,21 +37,31 @@ pub(crate) fn stdout_of<'a>(
 /// Describes a failed command by its exit code and error message.
 fn error_text(exit_code: i32, stderr: &str) -> String {
     match Answer::error_message(stderr) {
-        Some(line) => format!("exit code {exit_code}: {}", one_line(line)),
+        Some(line) => format!("exit code {exit_code}: {}", quoted(line)),
         None => format!("exit code {exit_code}"),
     }
 }
 
-/// Makes text from a server fit into an error message: no control characters, no repeated blanks,
-/// limited length.
+/// Free text of a server or a hook, as a quotation. The owner of a pod chooses all of its output.
+pub(crate) fn quoted(text: &str) -> String {
+    let line = one_line(text);
+    let dots = if line.ends_with("...") { "..." } else { "" };
+    format!("{}{dots}", Quote::from(line))
+}
+
+/// The reason for an output that cannot be parsed. The error of a parser repeats parts of it.
+pub(crate) fn unexpected(text: impl Display) -> String {
+    format!("unexpected output: {}", quoted(&format!("{text}")))
+}
+
+/// Makes a name or a state from a server fit into a message: masked, without repeated blanks, and
+/// of limited length.
 pub(crate) fn one_line(text: &str) -> String {
-    let plain: String = text
-        .chars()
-        .map(|letter| if letter.is_control() { ' ' } else { letter })
-        .collect();
-    // Backticks mark the commands that this program suggests.
-    let plain = plain.replace('\u{60}', "'");
-    let collapsed = plain.split_whitespace().collect::<Vec<_>>().join(" ");
+    let collapsed = Quote::new(text)
+        .unmarked()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     match collapsed.char_indices().nth(MAX_REASON_CHARS) {
         Some((end, _)) => format!("{}...", &collapsed[..end]),
         None => collapsed,
@@ -115,7 +127,7 @@ mod tests {
         assert_eq!(read(&exited(0, "{}\n", "noise")), Ok("{}\n".to_owned()));
         assert_eq!(
             read(&exited(127, "{}", "\nsh: 1: psql: not found\n")),
-            Err("exit code 127: sh: 1: psql: not found".into())
+            Err("exit code 127: \"sh: 1: psql: not found\"".into())
         );
         assert_eq!(
             read(&exited(137, "{}", "")),
@@ -125,11 +137,11 @@ mod tests {
         let logged = "{\"level\":\"warn\"}\nError: unhealthy cluster\n";
         assert_eq!(
             read(&exited(1, "", logged)),
-            Err("exit code 1: Error: unhealthy cluster".to_owned())
+            Err("exit code 1: \"Error: unhealthy cluster\"".to_owned())
         );
         assert_eq!(
             read(&exited(1, "", "{\"level\":\"warn\"}\n")),
-            Err("exit code 1: {\"level\":\"warn\"}".to_owned())
+            Err("exit code 1: \"{'level':'warn'}\"".to_owned())
         );
     }
 
@@ -142,7 +154,7 @@ mod tests {
 
     #[test]
     fn control_characters_of_a_server_are_removed() {
-        assert_eq!(one_line("a\x1b[31m\tb\r\nc"), "a [31m b c");
+        assert_eq!(one_line("a\x1b[31m\tb\r\nc"), "a b c");
         assert_eq!(
             one_line(&"é".repeat(500)).chars().count(),
             MAX_REASON_CHARS + 3

@@ -5,6 +5,7 @@ use std::fmt;
 use itertools::Itertools;
 
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
+use crate::phrase::name_or_quote;
 
 /// Words in the image or container names of systems that have the ports of a supported engine.
 const OTHER_SYSTEMS: &[&str] = &[
@@ -53,7 +54,7 @@ impl Evidence {
             .image_tag()
             .map(|tag| format!(":{tag}"))
             .unwrap_or_default();
-        Self::Image(format!("{}{tag}", container.image_base()))
+        Self::Image(name_or_quote(format!("{}{tag}", container.image_base())))
     }
 
     /// Finds one of these labels on a workload or its pods: the key, and the value if the key alone

@@ -8,6 +8,7 @@ pub(crate) mod addition;
 pub(crate) mod answer;
 pub(crate) mod condition;
 pub(crate) mod fingerprint;
+mod masking;
 pub(crate) mod operation;
 pub(crate) mod peers;
 pub(crate) mod probed;
@@ -235,6 +236,7 @@ impl Engine {
     /// `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let mut topology = (self.read)(workload, pods, outputs);
+        masking::mask_texts(&mut topology);
         for member in topology
             .members
             .iter_mut()

@@ -65,7 +65,7 @@ pub(crate) enum Parameter {
 }
 
 impl Parameter {
-    fn accepts(self, value: &str) -> bool {
+    pub(crate) fn accepts(self, value: &str) -> bool {
         let consists_of = |others: &str| {
             value
                 .chars()

@@ -2,7 +2,7 @@
 
 use super::{ProbeAnswers, Promotion, PromotionMethods, RepairDetails};
 use crate::model::{
-    ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Rule, Workload,
+    ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Recipient, Rule, Workload,
 };
 use crate::phrase::{command, kubectl, text};
 use crate::plan::{
@@ -414,7 +414,7 @@ pub struct PromotionRequest<'a> {
     pub restart_is_safe: bool,
     /// The Service of a proxy that was installed with the database, and finds the primary by
     /// itself.
-    pub proxy: Option<String>,
+    pub proxy: Option<Recipient>,
     /// The current restart back-off of the old primary's container, in seconds.
     pub restart_backoff: Known<u64>,
     /// The step that deletes the pod of the old primary once its server has stopped, if a new pod

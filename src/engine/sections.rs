@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 
-use super::answer::{self, one_line};
+use super::answer;
 use crate::model::{Pod, ProbeOutput};
 
 /// The last line. Without it the output is incomplete.
@@ -44,7 +44,6 @@ impl<'a> Sections<'a> {
 
     /// Parses a section as JSON.
     pub(crate) fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
-        let read = |text: &str| serde_json::from_str(text).map_err(|error| error.to_string());
-        read(self.text(name)?).map_err(|error| one_line(&format!("unexpected output: {error}")))
+        serde_json::from_str(self.text(name)?).map_err(answer::unexpected)
     }
 }

@@ -7,7 +7,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
@@ -153,9 +153,7 @@ fn parse_tables(sections: &Sections<'_>) -> Result<Vec<Table>, String> {
         .text("replicas")?
         .lines()
         .filter(|line| !line.trim().is_empty());
-    let table = |line| {
-        serde_json::from_str(line).map_err(|error| one_line(&format!("unexpected output: {error}")))
-    };
+    let table = |line| serde_json::from_str(line).map_err(answer::unexpected);
     lines.map(table).collect()
 }
 

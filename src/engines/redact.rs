@@ -10,6 +10,7 @@ use std::ops::Range;
 use super::ENGINES;
 use crate::engine::answer::REMOVED;
 use crate::model::{Answer, ProbeOutput};
+use crate::phrase::mask;
 
 /// The parts of error messages that are kept.
 const KNOWN_ERRORS: &[&str] = &[
@@ -62,7 +63,18 @@ pub fn redact<T: PartialEq>(
             groups.extend(<[_; 2]>::from(group.split_at(group.len() / 2)));
         }
     }
-    without(&outputs, &emptied)
+    let reduced = without(&outputs, &emptied);
+
+    // A field that `status` shows masked need not keep its password.
+    let mut masked = reduced.clone();
+    for text in masked.iter_mut().filter_map(stdout) {
+        *text = mask(text);
+    }
+    if masked != reduced && read(masked.clone()) == complete {
+        masked
+    } else {
+        reduced
+    }
 }
 
 fn stdout(output: &mut ProbeOutput) -> Option<&mut String> {
@@ -75,6 +87,9 @@ fn stdout(output: &mut ProbeOutput) -> Option<&mut String> {
 
 /// Removes the free text that `status` would show.
 fn remove_error_texts(output: &mut ProbeOutput) {
+    if let Answer::Failed(why) = &mut output.answer {
+        *why = mask(why);
+    }
     let Answer::Ended {
         exit_code,
         stdout,

@@ -14,19 +14,20 @@ use super::effects::fence::{self, Fence};
 use super::effects::helper::{self, HelperState};
 use super::effects::hold::Hold;
 use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
+use super::effects::next_pod::BlockedMember;
 use super::effects::{
     StageProgress, nodes, replacement, resize, rollout, routing, statefulset, volume_snapshots,
 };
 use super::evictions::Eviction;
-use super::preflight::{Preflight, Remaining};
+use super::preflight::{self, Preflight, Remaining};
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{
-    AddressList, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe, Script,
-    Snapshot, UNREADABLE,
+    AddressList, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe,
+    RecipientKind, Script, Snapshot, UNREADABLE,
 };
-use crate::phrase::{Text, kubectl, text};
+use crate::phrase::{Quote, Text, kubectl, text};
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation,
     Phase, Plan, Process, Relocation, RequiredReads, Stage, Timeout,
@@ -59,7 +60,7 @@ pub struct LiveCluster<'a> {
     /// The copy of the last changes of a migrated member, if this process has made one.
     final_copy: RefCell<Option<FinalCopy>>,
     evictions: RefCell<Vec<Eviction>>,
-    /// The results of helper pods.
+    /// The results of helper pods, and the pods of members that this process has created.
     reports: RefCell<Vec<String>>,
     /// When a released member that has not started was last checked for obstacles.
     start_checked: Cell<Option<Instant>>,
@@ -130,6 +131,7 @@ impl<'a> LiveCluster<'a> {
             collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ())
                 .await?;
         collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
+        collect::require_examinable(&collected.snapshot)?;
         if reads.data_loss
             && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
         {
@@ -174,7 +176,7 @@ impl<'a> LiveCluster<'a> {
                 Ok(rollout::set_template(cluster, set, from, to, mode).await?)
             }
             Effect::Cordon { node, cordoned } => {
-                Ok(nodes::cordon(cluster, node, *cordoned, mode).await?)
+                Ok(nodes::cordon(cluster, self.plan, node, *cordoned, mode).await?)
             }
             Effect::Hold { member } => require_done(self.hold(member).begin().await?),
             Effect::Release {
@@ -191,7 +193,7 @@ impl<'a> LiveCluster<'a> {
                 tainted,
                 member,
             } => Ok(
-                nodes::set_out_of_service(cluster, node, *tainted, namespace, member, mode).await?,
+                nodes::set_out_of_service(cluster, self.plan, node, *tainted, member, mode).await?,
             ),
             Effect::DeletePod { pod, grace_seconds } => self.delete_pod(pod, *grace_seconds).await,
             Effect::DeleteVolume { volume, orphaned } => {
@@ -275,7 +277,7 @@ impl<'a> LiveCluster<'a> {
     fn bindings(&self) -> Bindings<'_> {
         Bindings {
             cluster: self.cluster,
-            workload: &self.plan.workload,
+            plan: self.plan,
         }
     }
 
@@ -301,12 +303,18 @@ impl<'a> LiveCluster<'a> {
     }
 
     async fn release(&self, member: &PodName, awaits_node: bool) -> Result<(), SendError> {
-        self.hold(member).release().await?;
+        let hold = self.hold(member);
         if !awaits_node {
+            hold.release().await?;
             return Ok(());
         }
 
-        let found = statefulset::member_pod(self.cluster, self.plan, member.as_str()).await?;
+        let mut found = hold.pod().await?;
+        if let Some(pod) = &found
+            && hold.remove_from(pod).await?
+        {
+            found = hold.pod().await?;
+        }
         let Some(pod) = found.filter(|pod| !pod.is_terminating()) else {
             return Err(self
                 .not_created(member, text!("{member} is not created yet"))
@@ -325,7 +333,13 @@ impl<'a> LiveCluster<'a> {
             return Ok(());
         }
 
-        let snapshot = self.read_placement().await?;
+        let reads = RequiredReads {
+            pods: true,
+            claims: true,
+            ..RequiredReads::default()
+        };
+        let mut snapshot = Box::pin(self.observe(reads)).await?;
+        collect::read_placement_of(self.cluster, &mut snapshot, member).await?;
         let Some(why) = planner::why_pod_must_be_replaced(&snapshot, member, node) else {
             return Ok(());
         };
@@ -511,7 +525,17 @@ impl<'a> LiveCluster<'a> {
         planned: &EndpointTarget,
     ) -> Result<EndpointTarget, SendError> {
         let Some(pod) = self.recreated_pod(&planned.pod).await? else {
-            return Ok(planned.clone());
+            // A journal can name any address beside the uid of a real pod.
+            let name = &planned.pod.name;
+            let same = statefulset::member_pod(self.cluster, self.plan, name).await?;
+            let address = same
+                .as_ref()
+                .and_then(|pod| pod.json()["status"]["podIP"].as_str())
+                .ok_or_else(|| SendError::RetryLater(text!("{name} has no address yet")))?;
+            return Ok(EndpointTarget {
+                address: address.to_owned(),
+                ..planned.clone()
+            });
         };
         EndpointTarget::of(&pod)
             .ok_or_else(|| SendError::RetryLater(text!("{} has no address yet", pod.meta.name)))
@@ -612,7 +636,8 @@ impl<'a> LiveCluster<'a> {
 
     async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
         if !engines::is_hook(operation) {
-            return engines::argv(operation).map_err(|why| SendError::Refused(why.into()));
+            let argv = engines::argv(operation).map_err(|why| SendError::Refused(why.into()))?;
+            return Box::pin(self.with_recipients(argv)).await;
         }
         let snapshot = Box::pin(self.observe(RequiredReads::default())).await?;
         let workload = snapshot
@@ -622,6 +647,21 @@ impl<'a> LiveCluster<'a> {
         let workload =
             workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".into()))?;
         engines::hook_argv(operation, workload).map_err(|why| SendError::Refused(why.into()))
+    }
+
+    /// Adds the pods that a script may log in to, if it learns their addresses from its server.
+    async fn with_recipients(&self, argv: Vec<String>) -> Result<Vec<String>, SendError> {
+        let Some(kind) = RecipientKind::needed_by(&argv) else {
+            return Ok(argv);
+        };
+        let namespace = &self.plan.workload.namespace;
+        let sets: Vec<_> = self
+            .plan
+            .statefulsets()
+            .map(|set| set.uid.clone())
+            .collect();
+        let table = collect::read_recipients(self.cluster, namespace, kind, &sets).await?;
+        Ok(table.add_to(&argv))
     }
 
     /// Runs a command in the pod recorded in the plan, and returns its output.
@@ -713,14 +753,7 @@ impl<'a> LiveCluster<'a> {
     /// done only when the pod has finished its work.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
         let argv = self.argv(&helper.operation).await?;
-        let state = helper::create(
-            self.cluster,
-            &self.plan.workload,
-            &self.plan.id,
-            helper,
-            &argv,
-        )
-        .await?;
+        let state = helper::create(self.cluster, self.plan, helper, &argv).await?;
         let input = match (state, &helper.input) {
             (HelperState::Starting(why), _) => return Err(SendError::RetryLater(why.into())),
             (state, None) => return Box::pin(self.finish_helper_pod(helper, state)).await,
@@ -781,7 +814,8 @@ impl<'a> LiveCluster<'a> {
             // The failed pod is deleted, so that `resume` creates a new one.
             helper::delete(cluster, workload, &helper.name).await?;
             return Err(SendError::Refused(text!(
-                "the helper pod has failed: {why}"
+                "the helper pod has failed: {}",
+                Quote::from(why)
             )));
         }
         Ok(())
@@ -793,9 +827,10 @@ impl<'a> LiveCluster<'a> {
         if let Some(report) = report
             && self.plan.goal != Goal::ReadPositions
         {
-            self.reports
-                .borrow_mut()
-                .push(format!("measured on the volumes of {member}: {report}"));
+            self.reports.borrow_mut().push(format!(
+                "measured on the volumes of {member}: {}",
+                Quote::from(report)
+            ));
         }
 
         require_done(helper::delete(self.cluster, &self.plan.workload, name).await?)
@@ -995,6 +1030,34 @@ impl ExecutionTarget for LiveCluster<'_> {
         Ok(outcome.into_objections())
     }
 
+    async fn volume_users(&self, first: usize) -> Result<Vec<Objection>, ClusterError> {
+        preflight::volume_users(self.cluster, Remaining::starting_at(self.plan, first)).await
+    }
+
+    async fn is_pod_blocked(&self, member: &PodName) -> bool {
+        // The waiting step reports failed reads itself.
+        let found = BlockedMember::find(self.cluster, self.plan, member).await;
+        matches!(found, Ok(Some(_)))
+    }
+
+    async fn create_blocked_pod(&self, member: &PodName) -> Result<(), Text> {
+        let found = BlockedMember::find(self.cluster, self.plan, member).await;
+        let Some(blocked) = found.map_err(|error| error.message())? else {
+            return Ok(());
+        };
+        let awaited = &blocked.awaited;
+        if let Err(error) = blocked.create_pod().await {
+            return Err(text!(
+                "{member} gets no pod until {awaited} is ready, and this run cannot create it: {}",
+                error.message()
+            ));
+        }
+        self.reports.borrow_mut().push(format!(
+            "created pod/{member} from its template: the StatefulSet was waiting for {awaited}"
+        ));
+        Ok(())
+    }
+
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
         let started = Instant::now();
         let sent = self.apply(effect).await;
@@ -1022,7 +1085,7 @@ impl ExecutionTarget for LiveCluster<'_> {
 
     fn unresponsive_server(&self) -> Option<String> {
         match self.cluster.passing_error() {
-            Some(error @ (ClusterError::Unauthorized { .. } | ClusterError::Credentials(_))) => {
+            Some(error) if error.needs_login() => {
                 Some(format!("{error}: log in again in another terminal"))
             }
             Some(error) if error.is_transient() => Some(error.to_string()),
@@ -1076,12 +1139,14 @@ impl From<ClusterError> for SendError {
 fn command_output(pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
     match outcome {
         Outcome::Done(value) => Ok(value),
-        Outcome::Again(why) => Err(SendError::RetryLater(text!("{pod}: {why}"))),
+        Outcome::Again(why) => Err(SendError::RetryLater(text!("{pod}: {}", Quote::from(why)))),
         Outcome::Failed(why) => Err(SendError::Refused(text!(
-            "the command in {pod} failed: {why}"
+            "the command in {pod} failed: {}",
+            Quote::from(why)
         ))),
         Outcome::Unknown(why) => Err(SendError::OutcomeUnknown(text!(
-            "the result of the command in {pod} is unknown: {why}"
+            "the result of the command in {pod} is unknown: {}",
+            Quote::from(why)
         ))),
     }
 }

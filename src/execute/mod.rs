@@ -129,10 +129,14 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         roles_checked: last_attempt,
         planned: last_attempt,
         down_since: None,
+        pod_checked: Instant::now(),
+        pod_obstacle: None,
     };
 
     let mut index = 0;
     let mut is_repeating = false;
+    // No other step of a stored run was shown as remaining, or checked.
+    let sendable = run.sendable();
     while let Some(step) = approved.plan().step(index) {
         if preflight::checkpoint(approved.plan()) == Some(index)
             && run.progress(index) == Progress::Waiting
@@ -149,7 +153,9 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         execution.lost_before_step = target.time_lost();
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
-            (None, Progress::Done) if !is_repeating && !run.is_outdated(step) => {
+            (None, Progress::Done)
+                if !(sendable.contains(&index) && (is_repeating || run.is_outdated(step))) =>
+            {
                 Ok(Next::Following)
             }
             (None, progress) => execution.run_step(index, step, &progress).await,
@@ -203,6 +209,10 @@ struct Execution<'e, T, J> {
     planned: Option<Stopwatch>,
     /// Since when this process has kept a member down, if the plan limits that.
     down_since: Option<Stopwatch>,
+    /// When a step last checked whether it must create the pod of the primary.
+    pod_checked: Instant,
+    /// Why that pod could not be created then.
+    pod_obstacle: Option<Text>,
 }
 
 /// The step with which a run continues.
@@ -235,6 +245,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
         self.wait_reason = Text::default();
         (self.options.report)(Event::Started { step: index });
+
+        if *progress == Progress::Waiting && preflight::checks_volume_users(self.plan, index) {
+            Box::pin(self.check_volume_users(index)).await?;
+        }
 
         let may_be_applied = *progress != Progress::Waiting || step.when == When::UnlessApplied;
         let is_applied = may_be_applied && self.is_applied(index, step).await? == Applied::Yes;
@@ -396,6 +410,34 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
+    /// Stops the run unless it is known that no other pod uses the PVCs that it replaces.
+    async fn check_volume_users(&mut self, index: usize) -> Result<(), StopReason> {
+        let target = self.target;
+        let wait = Wait::start(self.plan, index, "looking for other pods on the PVCs");
+        let mut attempts = 1;
+        let why = loop {
+            let read = async || target.volume_users(index).await;
+            let found = self.read_with_retries(&wait, read).await?;
+            match found {
+                Ok(users) if users.is_empty() => return Ok(()),
+                Ok(users) => {
+                    let reasons: Vec<Text> = users.iter().map(Objection::full_reason).collect();
+                    break Text::join(&reasons, "; ");
+                }
+                Err(error) if attempts == MAX_ATTEMPTS => {
+                    break text!(
+                        "cannot check for other pods on the PVCs: {}",
+                        error.message()
+                    );
+                }
+                // The step may be the first of the pause, whose retries do not apply yet.
+                Err(_) => self.pause(index, FIRST_PAUSE * attempts).await?,
+            }
+            attempts += 1;
+        };
+        Err(StopReason::Failed { step: index, why })
+    }
+
     /// Records why the run stopped. If the journal cannot be written either, the first reason is
     /// kept.
     async fn record_stop(&mut self, stop: StopReason) -> StopReason {
@@ -508,10 +550,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
             self.last_attempt = Some(Stopwatch::start());
             if began.is_empty() {
-                self.journal
-                    .confirm_lock()
-                    .await
-                    .map_err(|why| StopReason::Journal { step: first, why })?;
+                let confirming = Wait::start(self.plan, last, "confirming the lock");
+                let target = self.target;
+                let options = self.options;
+                with_ticks(self.journal.confirm_lock(), || {
+                    confirming.tick(target, options);
+                })
+                .await
+                .map_err(|why| StopReason::Journal { step: first, why })?;
             } else {
                 self.write(first, mem::take(&mut began)).await?;
             }

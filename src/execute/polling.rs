@@ -14,7 +14,7 @@ use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
 use crate::phrase::{Text, ToText, text};
-use crate::plan::{Amount, Check, Event, Plan, RequiredReads, Step, Timeout};
+use crate::plan::{Amount, Check, Event, Plan, Progress, RequiredReads, Step, Timeout};
 use crate::planner;
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are
@@ -23,6 +23,9 @@ const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
 /// The shortest interval for polling while writes are paused.
 const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
+
+/// How often a step checks whether it must create the pod of the primary.
+const POD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An interval that is short at first, when most waits end. It prolongs a wait by 1% on average.
 fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
@@ -192,16 +195,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Reads the cluster. In the pause, the run stops at an error that has not passed in time.
-    async fn read_with_retries(
+    pub(super) async fn read_with_retries<V>(
         &self,
         wait: &Wait,
-        read: impl AsyncFn() -> Result<Snapshot, ClusterError>,
-    ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
+        read: impl AsyncFn() -> Result<V, ClusterError>,
+    ) -> Result<Result<V, ClusterError>, StopReason> {
         let mut failing_since = None;
         loop {
             let tick = || wait.tick(self.target, self.options);
             let error = match with_ticks(Box::pin(read()), tick).await {
-                Ok(snapshot) => return Ok(Ok(snapshot)),
+                Ok(value) => return Ok(Ok(value)),
                 Err(error) => error,
             };
             let was_retried = failing_since.is_some();
@@ -231,7 +234,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(false);
         }
 
-        let advice = if matches!(error, ClusterError::Unauthorized { .. }) {
+        let advice = if error.needs_login() {
             "log in again in another terminal"
         } else {
             "retrying"
@@ -321,14 +324,43 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
         let step = wait.step;
-        let why = &wait.why;
-        self.wait_reason.clone_from(why);
+        let why = match Box::pin(self.create_blocked_pod(step)).await? {
+            Some(obstacle) => obstacle,
+            None => wait.why.clone(),
+        };
+        self.wait_reason.clone_from(&why);
         (self.options.report)(wait.event(text!(
             "{}{}",
             why,
             self.overdue_note(step).unwrap_or_default()
         )));
         self.pause(step, pause).await
+    }
+
+    /// Creates the pod of the primary, if the plan shows that for this step and the controller
+    /// waits for a lower ordinal. Returns the obstacle if that fails.
+    async fn create_blocked_pod(&mut self, index: usize) -> Result<Option<Text>, StopReason> {
+        let plan = self.plan;
+        let Some(member) = plan.pod_created_in(index) else {
+            return Ok(None);
+        };
+        // A step begins only once its preconditions hold.
+        if self.current.borrow().progress(index) != Progress::Began {
+            return Ok(None);
+        }
+
+        if self.pod_checked.elapsed() >= POD_CHECK_INTERVAL {
+            self.pod_obstacle = None;
+            if self.target.is_pod_blocked(member).await {
+                self.journal
+                    .confirm_lock()
+                    .await
+                    .map_err(|why| StopReason::Journal { step: index, why })?;
+                self.pod_obstacle = self.target.create_blocked_pod(member).await.err();
+            }
+            self.pod_checked = Instant::now();
+        }
+        Ok(self.pod_obstacle.clone())
     }
 
     pub(super) async fn pause(&mut self, index: usize, pause: Duration) -> Result<(), StopReason> {

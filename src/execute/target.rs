@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
-use crate::model::{Measure, Objection, Snapshot};
+use crate::model::{Measure, Objection, PodName, Snapshot};
 use crate::phrase::Text;
 use crate::plan::{Effect, RequiredReads};
 
@@ -36,6 +36,27 @@ pub trait ExecutionTarget {
     /// If the cluster cannot be read now.
     async fn preflight(&self, _first: usize) -> Result<Vec<Objection>, ClusterError> {
         Ok(Vec::new())
+    }
+
+    /// The other pods that use the PVCs which the steps from `first` on replace.
+    ///
+    /// # Errors
+    /// If the cluster cannot be read now.
+    async fn volume_users(&self, _first: usize) -> Result<Vec<Objection>, ClusterError> {
+        Ok(Vec::new())
+    }
+
+    /// Whether a member is known to have no pod because the controller waits for a lower ordinal.
+    async fn is_pod_blocked(&self, _member: &PodName) -> bool {
+        false
+    }
+
+    /// Creates the pod of a member if it is still blocked.
+    ///
+    /// # Errors
+    /// Why the member gets no pod.
+    async fn create_blocked_pod(&self, _member: &PodName) -> Result<(), Text> {
+        Ok(())
     }
 
     /// Sends an effect once.

@@ -2,7 +2,7 @@
 //! the run continues.
 //!
 //! Local-only journals end in `.local.jsonl`, copies of cluster journals in `.jsonl`, or in
-//! `.foreign.jsonl` if another machine has written to the journal. A copy only shows that the
+//! `.foreign.jsonl` if another machine has decided any of the content. A copy only shows that the
 //! journal in the cluster is not forged: it is outdated once another machine resumes the run.
 
 use std::fs::{self, File, OpenOptions};
@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use super::{JournalError, JournalLocation, read_run, to_json_line};
-use crate::plan::{JournalEntry, Run, Unreadable, WorkloadRef};
+use crate::plan::{Goal, JournalEntry, JournalEvent, Run, Unreadable, WorkloadRef};
 
 const LOCAL_EXTENSION: &str = ".local.jsonl";
 const COPY_EXTENSION: &str = ".jsonl";
@@ -43,7 +43,8 @@ fn disk_error(path: &Path) -> impl Fn(io::Error) -> JournalError + '_ {
     }
 }
 
-/// Opens a file for appending. New files and directories are accessible only to their owner.
+/// Opens a file for appending. It and its directory are accessible only to their owner. A link or
+/// a pipe in its place is replaced.
 fn open_private(directory: &Path, path: &Path) -> Result<File, JournalError> {
     let mut directories = fs::DirBuilder::new();
     let mut options = OpenOptions::new();
@@ -56,29 +57,42 @@ fn open_private(directory: &Path, path: &Path) -> Result<File, JournalError> {
         .recursive(true)
         .create(directory)
         .map_err(disk_error(directory))?;
-    options
+    #[cfg(unix)]
+    restrict(directory, 0o700);
+
+    if fs::symlink_metadata(path).is_ok_and(|existing| !existing.is_file()) {
+        remove_file(path)?;
+    }
+    let file = options
         .create(true)
         .append(true)
         .open(path)
-        .map_err(disk_error(path))
+        .map_err(disk_error(path))?;
+    #[cfg(unix)]
+    restrict(path, 0o600);
+    Ok(file)
+}
+
+/// Sets the mode of a path that may have existed before. Some file systems have no modes, which
+/// must not block a failover.
+#[cfg(unix)]
+fn restrict(path: &Path, mode: u32) {
+    let _ = fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode));
 }
 
 /// Opens the file of a run, and creates it if necessary. A copy is written again, so that it equals
 /// the journal in the cluster.
-pub(super) fn open(
-    run: &Run,
-    location: JournalLocation,
-    is_own: bool,
-) -> Result<File, JournalError> {
+pub(super) fn open(run: &Run, location: JournalLocation) -> Result<File, JournalError> {
     let directory = directory(&run.plan.workload)?;
     let extension = match location {
         JournalLocation::Local => LOCAL_EXTENSION,
-        JournalLocation::Cluster if is_own => COPY_EXTENSION,
-        JournalLocation::Cluster => FOREIGN_EXTENSION,
+        JournalLocation::Cluster if run.is_foreign() => FOREIGN_EXTENSION,
+        JournalLocation::Cluster => COPY_EXTENSION,
     };
     let path = directory.join(format!("{}{extension}", run.plan.id));
     if location == JournalLocation::Cluster {
-        remove_file(&path)?;
+        // An outdated copy would match a journal that is reset to that state.
+        remove(&run.plan.workload, &run.plan.id.0, location)?;
     }
 
     let mut file = open_private(&directory, &path)?;
@@ -101,31 +115,59 @@ pub(super) fn open(
     Ok(file)
 }
 
-/// Whether a run is a local one, or equals the copy of a run that this machine has started.
-pub(super) fn is_own(run: &Run) -> bool {
+/// Reads a file of a run; `None` if it is missing or unreadable.
+fn read_file(workload: &WorkloadRef, id: &str, extension: &str) -> Option<Run> {
+    let path = directory(workload).ok()?.join(format!("{id}{extension}"));
+    parse_run(workload, id, &fs::read_to_string(path).ok()?).ok()
+}
+
+/// Whether this machine has recorded the plan and all entries of a journal in the cluster.
+///
+/// # Errors
+/// If it has recorded another plan with this ID, which `--run` must not select. No command changes
+/// a stored plan, or moves a local journal into the cluster.
+pub(super) fn has_recorded(run: &Run) -> Result<bool, Unreadable> {
     let workload = &run.plan.workload;
     let id = &run.plan.id.0;
-    [LOCAL_EXTENSION, COPY_EXTENSION].iter().any(|extension| {
-        let Ok(directory) = directory(workload) else {
-            return false;
-        };
-        let Ok(text) = fs::read_to_string(directory.join(format!("{id}{extension}"))) else {
-            return false;
-        };
-        let Ok(copy) = parse_run(workload, id, &text) else {
-            return false;
-        };
+    let copy = read_file(workload, id, COPY_EXTENSION);
+    let is_local = read_file(workload, id, LOCAL_EXTENSION).is_some();
+    if is_local || copy.as_ref().is_some_and(|copy| copy.plan != run.plan) {
+        let why = "it was not recorded on this machine, which has another run with this ID";
+        return Err(Unreadable::Invalid(why.to_owned()));
+    }
+    let Some(copy) = copy else {
+        return Ok(false);
+    };
+    let Some(missing) = copy.entries.strip_prefix(&run.entries[..]) else {
+        return Ok(false);
+    };
 
-        // The file is written first, so the entries of its last write may be missing in the
-        // cluster.
-        let is_one_write =
-            |entries: &[JournalEntry]| entries.iter().all(|entry| entry.at == entries[0].at);
-        copy.plan == run.plan
-            && copy
-                .entries
-                .strip_prefix(&run.entries[..])
-                .is_some_and(is_one_write)
-    })
+    // The file is written first, so the entries of its last write may be missing in the cluster.
+    // But another user must not revive a run that this one has ended.
+    Ok(missing.iter().all(|entry| {
+        entry.at == missing[0].at
+            && !matches!(
+                entry.event,
+                JournalEvent::Abandoned | JournalEvent::Undone { .. }
+            )
+    }))
+}
+
+/// The undos of a run in the cluster that this machine has begun to execute.
+pub(super) fn started_undos(run: &Run) -> Result<Vec<Run>, JournalError> {
+    let workload = &run.plan.workload;
+    let mut undos = Vec::new();
+    for path in list_dir(&directory(workload)?)? {
+        if let Some(name) = path.file_name().and_then(|name| name.to_str())
+            && let Some(id) = name.strip_suffix(COPY_EXTENSION)
+            && let Some(copy) = read_file(workload, id, COPY_EXTENSION)
+            && matches!(&copy.plan.goal, Goal::Undo { of } if *of == run.plan.id)
+            && copy.entries.len() > 1
+        {
+            undos.push(copy);
+        }
+    }
+    Ok(undos)
 }
 
 /// Appends entries.

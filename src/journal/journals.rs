@@ -109,12 +109,6 @@ impl Journals<'_> {
         self.storage().namespace
     }
 
-    /// Whether this machine has started a run and recorded all of its entries. Otherwise it may be
-    /// forged.
-    pub fn is_own(&self, run: &Run) -> bool {
-        disk::is_own(run)
-    }
-
     fn configmaps(&self) -> Api<'_, ConfigMap> {
         self.cluster.namespaced(&self.storage_namespace())
     }
@@ -266,9 +260,11 @@ impl Journals<'_> {
         plan: &Plan,
         expected: Option<&Run>,
     ) -> Result<(), JournalError> {
-        let found = self.runs_with(&plan.others).await?;
-        let is_expected =
-            |stored: &StoredRun| expected.is_some_and(|run| stored.run.as_ref() == Ok(run));
+        let found = self.runs_with(trusted_others(plan)).await?;
+        let is_expected = |stored: &StoredRun| match (&stored.run, expected) {
+            (Ok(found), Some(run)) => found.is_same_journal(run),
+            _ => false,
+        };
         let exists = expected.is_none() || found.runs.iter().any(is_expected);
         if exists && found.unfinished().is_none_or(is_expected) {
             Ok(())
@@ -288,7 +284,7 @@ impl Journals<'_> {
             .map_err(JournalError::Cluster)?;
         let found = parse_configmap(&configmap, &self.workload, &self.storage())
             .and_then(|stored| stored.run.ok());
-        if found.as_ref() == Some(run) {
+        if found.is_some_and(|found| found.is_same_journal(run)) {
             Ok(configmap)
         } else {
             Err(JournalError::TakenOver)
@@ -388,7 +384,7 @@ impl Journals<'_> {
         let opened = async {
             // The other StatefulSets are locked only until the journal exists. From then on, the
             // unfinished run blocks changes to them.
-            for set in self.others_with(&run.plan.others) {
+            for set in self.others_with(trusted_others(&run.plan)) {
                 let acquire = async || self.acquire(&set).await;
                 other_leases.extend(retry.send(self.cluster, acquire).await?);
             }
@@ -405,8 +401,7 @@ impl Journals<'_> {
                 return Err(JournalError::Suspended);
             }
 
-            let is_new = expected != Some(run);
-            let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
+            let file = disk::open(run, self.location)?;
             let configmap = if lease.is_some() {
                 configmap.await?
             } else {
@@ -545,13 +540,10 @@ impl Journals<'_> {
         }
 
         // Two people who restore the same database must not stop each other.
-        let goal = &run.plan.goal;
-        let restores_writes = goal.is_failover()
-            || matches!(
-                goal,
-                Goal::Promote { from: None, .. } | Goal::ReadPositions | Goal::Recover { .. }
-            );
-        if restores_writes && !self.take_over && self.lock_conflict(stored).await.is_some() {
+        if run.plan.goal.ends_outage()
+            && !self.take_over
+            && self.lock_conflict(stored).await.is_some()
+        {
             return None;
         }
         Some(run)
@@ -685,8 +677,16 @@ impl Journals<'_> {
     }
 }
 
+/// The other StatefulSets that a plan may lock. A foreign one could name those of another database.
+fn trusted_others(plan: &Plan) -> &[WorkloadRef] {
+    if plan.is_foreign() {
+        return &[];
+    }
+    &plan.others
+}
+
 /// Adds the unfinished runs and the last promoted member of each database in a snapshot, with one
-/// request for each.
+/// request for each. Journals that cannot be listed are a gap only for their own namespace.
 pub async fn read_unfinished(
     cluster: &Cluster,
     namespace: Option<&Namespace>,
@@ -697,6 +697,10 @@ pub async fn read_unfinished(
     let refs = |sets: Vec<&Workload>| sets.into_iter().map(WorkloadRef::of).collect::<Vec<_>>();
     let databases: Vec<_> = snapshot.databases().into_iter().map(refs).collect();
     for mut others in databases {
+        // Each further attempt could take as long as the timeout.
+        if snapshot.unread_journals.contains(&others[0].namespace) {
+            continue;
+        }
         let journals = Journals {
             cluster,
             workload: others.remove(0),
@@ -720,7 +724,10 @@ pub async fn read_unfinished(
                     why,
                     attempted: true,
                 });
-                return;
+                snapshot
+                    .unread_journals
+                    .push(journals.workload.namespace.clone());
+                continue;
             }
         };
 

@@ -13,6 +13,7 @@ use super::storage::Storage;
 use super::{JournalError, process};
 use crate::cluster::{Api, Cluster, ClusterError, Stopwatch, Stored};
 use crate::model::{Labels, Namespace};
+use crate::plan::quote_author;
 
 /// How long a Lease is valid after its last renewal.
 const LEASE_DURATION: Duration = Duration::from_secs(30);
@@ -260,7 +261,7 @@ fn locked_error(lease: &StoredLease) -> JournalError {
         .map(|at| format!("{at:.6}"))
         .unwrap_or_default();
     JournalError::Locked {
-        holder: holder(lease).to_owned(),
+        holder: quote_author(holder(lease)),
         since,
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the stored runs of StatefulSets.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 
@@ -12,6 +12,9 @@ use super::{
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
 use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
+
+/// The most steps or phases of a foreign run. The work to analyse a run grows with their square.
+const MAX_STEPS: usize = 2000;
 
 #[derive(Clone, Debug)]
 pub struct StoredRun {
@@ -60,18 +63,16 @@ impl StoredRuns {
         run.plan.goal.new_primary()
     }
 
-    /// The newest promotion that has fenced a member.
-    pub fn last_fencing(&self) -> Option<&Run> {
-        self.readable().rfind(|run| {
-            let plan = &run.plan;
-            let fences = plan
-                .steps()
-                .any(|step| matches!(step.effect, crate::plan::Effect::Fence { fenced: true, .. }));
-            // An exchange, or its way back, may fence its candidate.
-            let fences_candidate = plan.rebindings().any(|(_, rebinding)| rebinding.fenced);
-            let is_undone = matches!(run.status(), RunStatus::Undone { .. });
-            !is_undone && (fences_candidate || (fences && plan.goal.new_primary().is_some()))
-        })
+    /// For each member, the newest promotion that has fenced it. Only the cluster shows whether
+    /// the fence still exists: even an undo may leave it.
+    pub fn last_fencing(&self) -> BTreeMap<PodName, Run> {
+        let mut newest = BTreeMap::new();
+        for run in self.readable() {
+            for member in run.fenced_by_promotion() {
+                newest.insert(member.clone(), run.clone());
+            }
+        }
+        newest
     }
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
@@ -103,6 +104,26 @@ impl StoredRuns {
     /// The runs that can be read, oldest first.
     pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
         self.runs.iter().flat_map(|stored| &stored.run)
+    }
+
+    /// Marks the runs as foreign that are unfinished because the journal of their undo is deleted
+    /// or replaced.
+    fn distrust_revived(&mut self) -> Result<(), JournalError> {
+        let own: BTreeSet<_> = self
+            .readable()
+            .filter(|run| !run.is_foreign())
+            .map(|run| run.plan.id.clone())
+            .collect();
+        for run in self.runs.iter_mut().flat_map(|stored| &mut stored.run) {
+            if run.is_foreign() || !run.is_unfinished() {
+                continue;
+            }
+            let undos = disk::started_undos(run)?;
+            if undos.iter().any(|undo| !own.contains(&undo.plan.id)) {
+                run.plan.distrust();
+            }
+        }
+        Ok(())
     }
 
     /// Combines the runs of the StatefulSets of one database.
@@ -172,7 +193,7 @@ pub async fn list_runs(
         Err(error) => return Err(JournalError::Cluster(error)),
     };
 
-    let runs_of = |workload: &WorkloadRef| {
+    let runs_of = |workload: &WorkloadRef| -> Result<StoredRuns, JournalError> {
         let storage = Storage::of(workload, other);
         let own = configmaps.iter().filter(|configmap| {
             configmap.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str())
@@ -185,7 +206,9 @@ pub async fn list_runs(
             .into_iter()
             .map(|(id, run)| local_run(workload, id, run))
             .collect();
-        Ok(StoredRuns::of(in_cluster, on_disk, unreadable.clone()))
+        let mut found = StoredRuns::of(in_cluster, on_disk, unreadable.clone());
+        found.distrust_revived()?;
+        Ok(found)
     };
     workloads.iter().map(runs_of).collect()
 }
@@ -279,7 +302,8 @@ pub(super) fn parse_configmap(
             id,
             configmap.value("plan"),
             configmap.value("entries"),
-        ),
+        )
+        .and_then(with_origin),
         location: JournalLocation::Cluster,
         workload: workload.clone(),
         uid: Some(configmap.uid().to_owned()),
@@ -289,6 +313,23 @@ pub(super) fn parse_configmap(
             .as_ref()
             .map(|time| time.0.as_second()),
     })
+}
+
+/// Decides the origin of a run in the cluster. Every such run passes here before it is used.
+fn with_origin(mut run: Run) -> Result<Run, Unreadable> {
+    if disk::has_recorded(&run)? && !run.is_foreign() {
+        return Ok(run);
+    }
+    if run.plan.step_count().max(run.plan.phases.len()) > MAX_STEPS {
+        return Err(Unreadable::Invalid(format!(
+            "it has more than {MAX_STEPS} steps"
+        )));
+    }
+    run.plan.distrust();
+    match run.plan.misplaced_text() {
+        Some(text) => Err(Unreadable::Invalid(format!("{text} is not a valid name"))),
+        None => Ok(run),
+    }
 }
 
 fn local_run(workload: &WorkloadRef, id: String, run: Result<Run, Unreadable>) -> StoredRun {

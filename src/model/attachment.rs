@@ -1,6 +1,7 @@
 //! Volumes that are attached to nodes, and the nodes' attach limits.
 
 use super::{Meta, NodeName, VolumeName};
+use crate::phrase::Quote;
 
 /// A VolumeAttachment: a volume that a CSI driver has attached to a node, or is attaching or
 /// detaching.
@@ -16,7 +17,7 @@ pub struct Attachment {
     /// Whether the driver reports it as attached.
     pub attached: bool,
     /// The driver's error if it could not attach or detach the volume.
-    pub problem: Option<String>,
+    pub problem: Option<Quote>,
 }
 
 /// A CSINode: the CSI drivers on a node.

@@ -8,9 +8,8 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName,
-    OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, Uid, VolumeName, WorkloadName, WritePause,
-    keeper_name,
+    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName,
+    RETAINED_LABEL, Uid, VolumeName, WorkloadName, WritePause, keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
@@ -92,8 +91,11 @@ pub enum Change {
     DeletePod(PodName),
     /// Removes a pod without its kubelet.
     ForceDeletePod(PodName),
-    /// Removes [`FENCE_FINALIZER`] from a pod that has no other finalizer.
-    UnfencePod(PodName),
+    /// Removes the finalizer of a fence from a pod that has no other one.
+    UnfencePod {
+        pod: PodName,
+        finalizer: &'static str,
+    },
     /// Deletes the pods of a proxy, by their label selector.
     RestartProxy(BTreeMap<String, String>),
     /// Creates the pod `to` from the manifest of another member, in the place of a controller that
@@ -392,6 +394,8 @@ impl Change {
                 command("{}", &[name])
             )
         };
+        // JSON does not escape the apostrophe that would end the patch in a shell.
+        let checked = |name: &dyn Display| command("{}", &[name]);
         let retain = |field: &str| {
             format!(
                 r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{"{field}":"Retain"}}}}}}"#
@@ -403,9 +407,9 @@ impl Change {
                 format!("delete pods -l {}", selector.iter().map(pair).join(","))
             }
             Self::ForceDeletePod(pod) => command("delete pod {} --force", &[pod]),
-            Self::UnfencePod(pod) => {
+            Self::UnfencePod { pod, finalizer } => {
                 let json = serde_json::json!([
-                    {"op": "test", "path": "/metadata/finalizers", "value": [FENCE_FINALIZER]},
+                    {"op": "test", "path": "/metadata/finalizers", "value": [finalizer]},
                     {"op": "replace", "path": "/metadata/finalizers", "value": []},
                 ]);
                 format!(
@@ -448,15 +452,17 @@ impl Change {
                 // Without a uid the PV is Available. Other tools take a Released one for garbage.
                 let keeper = keeper_name(claim.as_str(), volume.as_str());
                 let json = serde_json::json!({
-                    "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained_for}},
-                    "spec": {"claimRef": {"name": keeper, "uid": null}},
+                    "metadata": {
+                        "labels": {HELPER_LABEL: null, RETAINED_LABEL: checked(retained_for)},
+                    },
+                    "spec": {"claimRef": {"name": checked(&keeper), "uid": null}},
                 });
                 patch("pv", volume, &json.to_string())
             }
             Self::UnfenceVolume { volume, claim, uid } => {
                 let json = serde_json::json!({
                     "metadata": {"labels": {FENCE_LABEL: null}},
-                    "spec": {"claimRef": {"name": claim, "uid": uid}},
+                    "spec": {"claimRef": {"name": checked(claim), "uid": checked(uid)}},
                 });
                 patch("pv", volume, &json.to_string())
             }
@@ -510,7 +516,7 @@ impl Change {
     fn action(&self) -> String {
         match self {
             Self::DeletePod(pod) | Self::ForceDeletePod(pod) => format!("delete {pod}"),
-            Self::UnfencePod(pod) => format!("remove the fence from pod/{pod}"),
+            Self::UnfencePod { pod, .. } => format!("remove the fence from pod/{pod}"),
             Self::RestartProxy(_) => "restart the proxy".to_owned(),
             Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::{Code, Command, PodName, Subject, Variant};
-use crate::phrase::{Text, text};
+use crate::phrase::{Quote, Text, text};
 
 /// A problem of one object, and how to fix it.
 ///
@@ -28,7 +28,7 @@ pub struct Finding {
     /// What was measured, or what Kubernetes or the server reports.
     pub evidence: Option<String>,
     /// Events and log lines that may explain it.
-    pub quotes: Vec<Quote>,
+    pub quotes: Vec<Excerpt>,
     /// The consequence, as a fragment; empty if the rest is enough.
     pub why: Text,
     /// The command to run, if it needs no decision.
@@ -45,10 +45,12 @@ pub struct Finding {
 /// An event or a log line of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Quote {
+#[cfg_attr(test, schemars(rename = "Quote"))]
+pub struct Excerpt {
     pub pod: PodName,
     pub source: Source,
-    pub text: String,
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub text: Quote,
 }
 
 /// Where a quote is from.
@@ -183,7 +185,7 @@ impl Finding {
         self.quotes
             .iter()
             .filter(|quote| quote.source == Source::Log)
-            .map(|quote| quote.text.to_ascii_lowercase())
+            .map(|quote| quote.text.unmarked().to_ascii_lowercase())
             .collect()
     }
 

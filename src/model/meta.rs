@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::{Namespace, Uid};
+use crate::phrase::Quote;
 
 /// The metadata of an object, without managedFields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +59,7 @@ pub struct Condition {
     pub status: String,
     /// The reason, one word.
     pub reason: String,
-    pub message: String,
+    pub message: Quote,
     /// When the status last changed.
     pub since: Option<Timestamp>,
 }

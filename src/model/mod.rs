@@ -7,6 +7,7 @@ mod command;
 mod finding;
 mod known;
 mod labels;
+mod limits;
 mod location;
 mod meta;
 mod names;
@@ -18,6 +19,7 @@ mod part;
 mod pause;
 mod pod;
 mod quantity;
+mod recipient;
 mod related_objects;
 mod revision;
 mod rules;
@@ -33,11 +35,12 @@ mod workload;
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
 pub use command::{Call, Change, Command, Request, Verb};
-pub use finding::{Finding, FindingRef, Form, Quote, Remedy, Severity, Source, Wording};
+pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use labels::{
     CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_OPT_OUTS, created_labels, labels_hint,
 };
+pub use limits::{MAX_MEMBERS, Oversized};
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName,
@@ -54,9 +57,10 @@ pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pause::{WayOut, WritePause, Writes};
 pub use pod::{
     ContainerLog, ContainerState, End, FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Phase, Pod,
-    REVISION_LABEL, helper_pod_name, is_at,
+    REVISION_LABEL, helper_pod_name, is_at, is_terminal_phase,
 };
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
+pub use recipient::{Recipient, RecipientKind, RecipientTable};
 pub use related_objects::{
     AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION,
 };

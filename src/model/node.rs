@@ -1,5 +1,8 @@
 //! Nodes.
 
+use itertools::Itertools;
+use ring::digest::{SHA256, digest};
+
 use super::{Condition, Meta, NodeName};
 
 /// The label with a node's zone.
@@ -11,9 +14,10 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
 /// The value of the taints of migrations, which identifies their StatefulSet even after it was
-/// recreated.
+/// recreated. The hash is cryptographic, because a tenant chooses the name.
 pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {
-    super::storage::short_hash(&format!("{namespace}.{workload}"))
+    let hash = digest(&SHA256, format!("{namespace}.{workload}").as_bytes());
+    format!("{:02x}", hash.as_ref().iter().take(16).format(""))
 }
 
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches
@@ -82,4 +86,15 @@ pub struct Taint {
     pub value: String,
     /// `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
     pub effect: String,
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_value_of_a_taint_is_half_of_a_sha_256() {
+        assert_eq!(
+            super::relocation_taint_value(&"shop".into(), "db"),
+            "e39f88e649d574d946436a6712cbd5c8"
+        );
+    }
 }

@@ -84,12 +84,10 @@ fn missing_program(line: &str) -> Option<&str> {
             .next()
     };
     let by_crun = || {
-        Some(
-            line.split_once("executable file `")?
-                .1
-                .split_once("` not found")?
-                .0,
-        )
+        // A quotation has apostrophes in place of the backticks.
+        let (_, rest) = line.split_once("executable file ")?;
+        let (name, _) = rest.split_once(" not found")?;
+        name.strip_prefix(['`', '\''])?.strip_suffix(['`', '\''])
     };
     let by_shell = || {
         let rest = line
@@ -141,5 +139,11 @@ mod tests {
         ] {
             assert_eq!(missing_program(line), None, "{line}");
         }
+    }
+
+    #[test]
+    fn the_message_of_crun_is_recognised_as_a_quotation_too() {
+        let message = crate::phrase::Quote::new("executable file `sh` not found in $PATH");
+        assert_eq!(missing_program(message.unmarked()), Some("sh"));
     }
 }

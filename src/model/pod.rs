@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::workload::ContainerSpec;
 use super::{ClaimName, Condition, ContainerName, Meta, Namespace, NodeName, PodName, Uid};
+use crate::phrase::Quote;
 
 /// The label with a pod's revision.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -17,6 +18,12 @@ pub const HOLD_FINALIZER: &str = "kubectl-stateful.io/hold";
 
 /// The same for a former primary whose volumes the user may not take away. It stays after the run.
 pub const FENCE_FINALIZER: &str = "kubectl-stateful.io/fence";
+
+/// Whether a pod in this phase never runs again.
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-phase>
+pub fn is_terminal_phase(phase: &str) -> bool {
+    matches!(phase, "Succeeded" | "Failed")
+}
 
 /// The name of the helper pod on the volumes of a member.
 pub fn helper_pod_name(member: &PodName) -> String {
@@ -34,7 +41,7 @@ pub struct Pod {
     /// The reason in its status: `Evicted`, `NodeLost`.
     pub reason: String,
     /// The message in its status.
-    pub message: String,
+    pub message: Quote,
     /// `Ready`, and the conditions of the status that report a problem.
     pub conditions: Vec<Condition>,
     /// The containers of the pod itself, which may differ from the current template.
@@ -59,6 +66,11 @@ impl Pod {
         PodName(self.meta.name.clone())
     }
 
+    /// Whether all its containers have stopped for good.
+    pub fn has_ended(&self) -> bool {
+        is_terminal_phase(&self.phase)
+    }
+
     /// Whether it has the [`HOLD_FINALIZER`].
     pub fn is_held(&self) -> bool {
         self.meta
@@ -79,6 +91,20 @@ impl Pod {
                 .any(|name| name == FENCE_FINALIZER)
     }
 
+    /// The finalizer by which it is fenced, or would be. A terminating pod takes no new one.
+    pub fn fence_finalizer(&self) -> &'static str {
+        let has_fence = self
+            .meta
+            .finalizers
+            .iter()
+            .any(|name| name == FENCE_FINALIZER);
+        if self.blocks_successor() && !has_fence {
+            HOLD_FINALIZER
+        } else {
+            FENCE_FINALIZER
+        }
+    }
+
     /// Whether it is deleted, and one of those finalizers keeps its member from starting again.
     pub fn blocks_successor(&self) -> bool {
         self.meta.deleting.is_some() && (self.is_held() || self.is_fenced())
@@ -86,8 +112,7 @@ impl Pod {
 
     /// Whether it blocks its successor, and runs nothing any more.
     pub fn is_held_down(&self) -> bool {
-        let has_ended = matches!(self.phase.as_str(), "Succeeded" | "Failed");
-        self.blocks_successor() && (has_ended || self.node.is_none())
+        self.blocks_successor() && (self.has_ended() || self.node.is_none())
     }
 
     /// Whether a container besides its init containers has started. The kubelet also reports an end
@@ -203,7 +228,7 @@ pub enum Phase {
     Waiting {
         /// The reason: `ImagePullBackOff`, `CrashLoopBackOff`.
         reason: String,
-        message: String,
+        message: Quote,
     },
     /// It is running.
     Running {
@@ -224,7 +249,7 @@ pub struct End {
     /// The reason: `Error`, `OOMKilled`, `Completed`.
     pub reason: String,
     /// Its termination message, if it wrote one.
-    pub message: String,
+    pub message: Quote,
     pub at: Option<Timestamp>,
 }
 
@@ -236,7 +261,7 @@ pub struct ContainerLog {
     pub pod_uid: Uid,
     pub container: ContainerName,
     /// The lines.
-    pub text: String,
+    pub text: Quote,
 }
 
 /// Whether `host` refers to a pod, which may no longer exist: by IP address, or by name, alone or

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{Meta, Namespace, PodName, Selector, Uid};
+use crate::phrase::Quote;
 
 /// A PodDisruptionBudget.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,6 +79,16 @@ impl Service {
                 .is_none_or(|label| label == self.meta.namespace.as_str())
     }
 
+    /// Whether its selector matches a pod.
+    pub fn selects(&self, pod: &super::Pod) -> bool {
+        self.meta.namespace == pod.meta.namespace
+            && !self.selector.is_empty()
+            && self
+                .selector
+                .iter()
+                .all(|(key, value)| pod.meta.labels.get(key) == Some(value))
+    }
+
     /// Whether it is headless: pods get DNS names, the Service has no IP address.
     pub fn is_headless(&self) -> bool {
         self.cluster_ip == "None"
@@ -145,7 +156,7 @@ pub struct Event {
     pub severity: String,
     /// The reason, one word.
     pub reason: String,
-    pub message: String,
+    pub message: Quote,
     /// When it last occurred.
     pub last_seen: Option<Timestamp>,
     /// How often it has happened; 0 if that was not recorded.

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::phrase::name_or_quote;
+
 /// Whether the value of a field is shown. Others, such as `env` and `args`, may contain passwords.
 fn is_public(path: &[&str]) -> bool {
     match path {
@@ -123,11 +125,7 @@ impl Revision {
             let is_public = is_public(path);
             // The query of a probe may have a token.
             let text = |value: &Value| match value.as_str() {
-                Some(text) => text
-                    .split_inclusive('?')
-                    .next()
-                    .unwrap_or_default()
-                    .to_owned(),
+                Some(text) => name_or_quote(text.split_inclusive('?').next().unwrap_or_default()),
                 None => value.to_string(),
             };
             let change = match (old.get(path), new.get(path)) {
@@ -139,7 +137,7 @@ impl Revision {
             };
             format!(
                 "{} {change}",
-                path.strip_prefix(&["spec"]).unwrap_or(path).join(".")
+                name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
             )
         };
         paths.into_iter().map(describe).collect()

@@ -205,7 +205,7 @@ rules! {
         new PVC of that name would share it with a running server";
     Class: "the StorageClass is needed to provision the new volume";
     Resize: "the PVC must not be resizing";
-    Fit: "the data must fit into its volumes and their quota";
+    Fit: "the data must fit into its volumes";
     Node: "the node of the member must be Ready";
     Target: "the node must be able to run the pod and use its volumes";
     OtherNode allow Placement: "the scheduler must have no other choice than --to";
@@ -221,6 +221,7 @@ rules! {
     Irreversible: "a run cannot be undone after its point of no return";
     Journal allow ForeignJournal: "a journal from another machine may refer only to its own \
         StatefulSet";
+    JournalNode: "a journal from another machine may use only the nodes of its database";
     NotPromoted allow UnknownRole: "no other member may have been promoted meanwhile";
     OldRole allow SplitBrain: "a member must not return to the volume of a primary";
     StaleData allow DataLoss: "the old primary must not restart with older data than its replicas";

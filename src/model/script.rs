@@ -2,6 +2,7 @@
 //! something reports its result.
 
 use super::Answer;
+use crate::phrase::Quote;
 
 /// `$0` of the scripts of this program. It distinguishes them from commands of users, which have
 /// only an exit code.
@@ -50,6 +51,19 @@ impl<'a> Script<'a> {
             }
             _ => None,
         }
+    }
+
+    /// Whether it reads a variable that may be unset.
+    pub(super) fn uses(&self, variable: &str) -> bool {
+        self.text.contains(&format!("${{{variable}-}}"))
+    }
+
+    /// The command of this script, with a variable that is set first.
+    pub(super) fn with_variable(&self, variable: &str, value: &str) -> Vec<String> {
+        let value = value.replace('\'', r"'\''");
+        let mut argv = Self::argv(&format!("{variable}='{value}'\n{}", self.text), &[]);
+        argv.extend_from_slice(self.arguments);
+        argv
     }
 
     /// The command that runs any script from its standard input.
@@ -115,7 +129,7 @@ impl Outcome {
                 stdout,
                 stderr,
             } => (exit_code, stdout, stderr),
-            Answer::Failed(why) => return Self::Unknown(why),
+            Answer::Failed(why) => return Self::Unknown(Quote::from(why).unmarked().to_owned()),
         };
         match exit_code {
             _ if Script::of(argv).is_some() => Self::of_script(&stdout, &stderr),
@@ -136,9 +150,8 @@ impl Outcome {
             if rest.is_empty() {
                 last_error(stderr)
             } else {
-                rest
+                Quote::new(rest).unmarked().to_owned()
             }
-            .to_owned()
         };
         match word {
             "ok" => Self::Done(rest.to_owned()),
@@ -152,7 +165,8 @@ impl Outcome {
 
 /// The last error message in a standard error, which also has warnings and stack traces; else its
 /// last line.
-fn last_error(stderr: &str) -> &str {
+fn last_error(stderr: &str) -> String {
+    let stderr = Quote::new(stderr);
     let is_error = |line: &&str| {
         let line = line.to_ascii_lowercase();
         ["error", "fatal", "exception"]
@@ -161,6 +175,7 @@ fn last_error(stderr: &str) -> &str {
     };
     let lines = || {
         stderr
+            .unmarked()
             .lines()
             .filter(|line| !line.starts_with(char::is_whitespace))
             .map(str::trim_end)
@@ -169,6 +184,7 @@ fn last_error(stderr: &str) -> &str {
         .rfind(is_error)
         .or_else(|| lines().rfind(|line| !line.is_empty()))
         .unwrap_or("no error output")
+        .to_owned()
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event,
-    Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Pdb, Pod, PodName, Service,
-    StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload, WritePause,
+    Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized, Pdb, Pod, PodName,
+    Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload, WritePause,
 };
 
 /// All data that was read at one moment.
@@ -21,6 +21,8 @@ pub struct Snapshot {
     pub taken_at: Timestamp,
     /// StatefulSets.
     pub workloads: Vec<Workload>,
+    /// The databases that are too large. Their StatefulSets are not in `workloads`.
+    pub skipped: Vec<Oversized>,
     /// Pods. A file may also have pods that do not belong to a StatefulSet.
     pub pods: Vec<Pod>,
     /// PersistentVolumeClaims.
@@ -59,6 +61,8 @@ pub struct Snapshot {
     pub probes: Vec<ProbeOutput>,
     /// Runs of this program that did not end; `None` if the journals were not read.
     pub runs: Option<Vec<UnfinishedRun>>,
+    /// The namespaces whose runs are missing in `runs`.
+    pub unread_journals: Vec<Namespace>,
     /// For each StatefulSet, the member of its database that was promoted last, according to the
     /// journals.
     pub last_promoted: BTreeMap<Uid, PodName>,
@@ -88,7 +92,7 @@ impl Snapshot {
         claims
     }
 
-    /// The PVCs of a member that name a PV, each with that PV.
+    /// The PVCs of a member that have a PV, each with that PV.
     pub fn volumes_of(
         &self,
         set: &Workload,
@@ -121,7 +125,7 @@ impl Snapshot {
             claim,
             self.volumes
                 .iter()
-                .find(|volume| Some(volume.name()) == claim.volume)?,
+                .find(|volume| volume.belongs_to(claim))?,
         ))
     }
 
@@ -275,6 +279,7 @@ impl Snapshot {
                 is_related(&output.namespace, output.pod.as_str())
             }),
             runs: self.runs.clone(),
+            unread_journals: self.unread_journals.clone(),
             last_promoted: self.last_promoted.clone(),
             are_volumes_read_only: self.are_volumes_read_only,
             fence_denial: self.fence_denial.clone(),
@@ -322,6 +327,7 @@ impl Snapshot {
         let Self {
             taken_at: _,
             workloads,
+            skipped,
             pods,
             claims,
             volumes,
@@ -341,12 +347,14 @@ impl Snapshot {
             usage,
             probes,
             runs,
+            unread_journals,
             last_promoted,
             are_volumes_read_only,
             fence_denial,
             gaps,
         } = other;
         self.workloads.extend(workloads);
+        self.skipped.extend(skipped);
         self.pods.extend(pods);
         self.claims.extend(claims);
         self.volumes.extend(volumes);
@@ -366,6 +374,7 @@ impl Snapshot {
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
+        self.unread_journals.extend(unread_journals);
         self.last_promoted.extend(last_promoted);
         self.are_volumes_read_only |= are_volumes_read_only;
         self.fence_denial = self.fence_denial.take().or(fence_denial);

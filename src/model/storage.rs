@@ -1,11 +1,13 @@
 //! PersistentVolumeClaims, PersistentVolumes and StorageClasses.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{ClaimName, Condition, Meta, Namespace, Node, PodName, Requirement, Uid, VolumeName};
+use crate::phrase::Quote;
 
 /// The label of a PV that a member used before its migration, or before that was undone. Its value
 /// is [`retained_for`].
@@ -160,7 +162,7 @@ pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
 }
 
 /// 16 hexadecimal digits (FNV-1a).
-pub(super) fn short_hash(name: &str) -> String {
+fn short_hash(name: &str) -> String {
     let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     format!("{:016x}", name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
@@ -227,10 +229,13 @@ pub enum Expansion<'a> {
         needs_remount: bool,
     },
     /// The driver has returned this error, and is called again.
-    Failing(&'a str),
+    Failing(&'a Quote),
     /// The driver has refused the size with this error.
-    Infeasible(&'a str),
+    Infeasible(&'a Quote),
 }
+
+/// The status of a refused expansion, for a PVC without a message of its driver.
+static INFEASIBLE: LazyLock<Quote> = LazyLock::new(|| Quote::new("ResizeInfeasible"));
 
 impl Claim {
     /// The state of its expansion.
@@ -240,7 +245,7 @@ impl Claim {
                 .iter()
                 .find(|one| one.kind.ends_with(end) && one.status == "True")
         };
-        let error = condition("ResizeError").map(|error| error.message.as_str());
+        let error = condition("ResizeError").map(|error| &error.message);
         let is_smaller =
             self.capacity_bytes.is_some() && self.capacity_bytes < self.requested_bytes;
         match (
@@ -250,11 +255,11 @@ impl Claim {
             condition("Resizing"),
         ) {
             (Some(ResizeStatus::Infeasible), ..) => {
-                Expansion::Infeasible(error.unwrap_or("the driver refuses the size"))
+                Expansion::Infeasible(error.unwrap_or(&INFEASIBLE))
             }
             // CSI defines this code for a volume in use.
             (_, _, Some(pending), _)
-                if error.is_none_or(|error| error.contains("FailedPrecondition")) =>
+                if error.is_none_or(|error| error.unmarked().contains("FailedPrecondition")) =>
             {
                 Expansion::AwaitsNode {
                     since: pending.since,
@@ -296,7 +301,7 @@ pub struct Volume {
     /// When it entered that phase.
     pub phase_since: Option<Timestamp>,
     /// Why it failed.
-    pub message: String,
+    pub message: Quote,
     /// Whether it was created manually: no provisioner deletes its data.
     pub is_static: bool,
     /// The PVC that it is bound to or reserved for. With a `keeper`, the name is that of the PVC
@@ -321,6 +326,26 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// Whether a PVC names it, and its own reference confirms that. The name alone proves nothing:
+    /// the owner of a namespace can write any `volumeName`. The uid is not compared, because a
+    /// fenced or reserved PV does not have it.
+    pub fn belongs_to(&self, claim: &Claim) -> bool {
+        if claim
+            .volume
+            .as_ref()
+            .is_none_or(|name| name.0 != self.meta.name)
+        {
+            return false;
+        }
+        let Some(reference) = &self.claim else {
+            // Only the volume controller writes the phase, and it restores a missing reference.
+            return claim.phase == "Bound";
+        };
+
+        let has_name = reference.name.0 == claim.meta.name || self.keeper == Some(claim.name());
+        has_name && reference.namespace == claim.meta.namespace
+    }
+
     /// Whether it belongs to a former primary, which cannot start with it: see [`FENCE_LABEL`].
     pub fn is_fenced(&self) -> bool {
         self.meta.labels.contains_key(FENCE_LABEL) && self.keeper.is_some()

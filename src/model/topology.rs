@@ -255,6 +255,10 @@ pub struct Member {
     pub slot: Option<String>,
     /// The members that replicate from it, by the engine's names; `None` if unknown.
     pub followers: Option<Vec<String>>,
+    /// The name of each follower with the address of its connection, if the server reports one
+    /// that is not of a sidecar. A follower chooses its name, but not that address.
+    #[serde(skip)]
+    pub follower_addresses: Vec<(String, String)>,
     /// Whether it stores data; arbiters and coordinating nodes do not.
     pub stores_data: Known<bool>,
     /// Whether it is known to have no data at present.
@@ -293,6 +297,7 @@ impl Member {
             initialised: None,
             slot: None,
             followers: None,
+            follower_addresses: Vec::new(),
             stores_data: Known::Value(true),
             is_empty: false,
             is_removed: Known::unknown(why),

@@ -409,7 +409,8 @@ impl ContainerSpec {
     /// The image's tag, if it has one.
     pub fn image_tag(&self) -> Option<&str> {
         let path = self.image.split('@').next().unwrap_or_default();
-        path.rsplit('/').next()?.split_once(':').map(|(_, tag)| tag)
+        let (_, tag) = path.rsplit('/').next()?.split_once(':')?;
+        super::is_name(tag).then_some(tag)
     }
 }
 

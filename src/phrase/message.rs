@@ -83,6 +83,15 @@ impl Text {
         Self::of(pieces)
     }
 
+    /// Masks the passwords in the prose. The words of a command are checked when it is made.
+    pub(crate) fn mask(&mut self) {
+        for piece in &mut self.pieces {
+            if let Piece::Prose(prose) = piece {
+                *prose = super::mask(prose);
+            }
+        }
+    }
+
     fn of(pieces: Vec<Piece>) -> Self {
         let mut text = Self::default();
         text.append(pieces);

@@ -1,14 +1,19 @@
 //! Counts, lists, sizes and durations in messages, so that a figure reads the same everywhere.
 
 mod command_line;
+mod mask;
 mod message;
+mod quote;
 
 use std::fmt::Display;
 
 pub(crate) use command_line::kubectl;
 pub use command_line::{CommandLine, Flags};
+pub(crate) use mask::mask;
 pub use message::{Text, ToText};
 pub(crate) use message::{TextBuilder, text};
+pub use quote::Quote;
+pub(crate) use quote::name_or_quote;
 
 /// Longer lists are truncated by [`few`]: a message must fit into one line.
 const NAMES_SHOWN: usize = 3;

@@ -112,7 +112,7 @@ pub enum HelperIs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum MemberIs {
-    /// No longer on a node, or terminating there .
+    /// No longer on a node, or terminating there.
     Evicted { node: NodeName },
     /// Without a scheduled pod, except the one that was terminating.
     NotScheduled { terminating: Option<ObjectRef> },
@@ -199,6 +199,8 @@ pub enum RouteIs {
         to: PodName,
         not: String,
     },
+    /// A Service has the current pod of a member as a ready endpoint, if it still selects that pod.
+    Reaching { service: String, member: PodName },
     /// No Service sends writes to this member.
     Avoiding(PodName),
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, WorkloadRef,
+    Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, Touch, WorkloadRef,
 };
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
@@ -462,7 +462,15 @@ impl std::fmt::Display for Effect {
             } => write!(f, "force-delete pod/{}", pod.name),
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
-            Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
+            Self::Relocate { stage, relocation } => {
+                f.write_str(&stage.description(relocation))?;
+                if *stage == Stage::Prepare
+                    && let Some(image) = &relocation.image
+                {
+                    write!(f, ", with the image {image}")?;
+                }
+                Ok(())
+            }
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
 
             Self::DeleteHelperPod { member, .. } => {
@@ -522,37 +530,14 @@ impl Effect {
     }
 
     /// The commands that it runs, each with the name of its pod.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other effects are requests to the API server"
-    )]
     pub fn operations(&self) -> Vec<(&str, &Operation)> {
-        fn of(process: &Process) -> (&str, &Operation) {
-            (&process.pod.name, &process.operation)
-        }
-        match self {
-            Self::Command { pod, operation, .. } | Self::Poll { pod, operation, .. } => {
-                vec![(&pod.name, operation)]
+        let mut operations = Vec::new();
+        for touch in self.touches() {
+            if let Touch::Command { pod, operation } = touch {
+                operations.push((pod, operation));
             }
-            Self::Pipe { from, into, .. } => vec![of(from), of(into)],
-            Self::Coordinate {
-                trigger, waiter, ..
-            } => vec![of(trigger), of(waiter)],
-            Self::Poolers { commands, .. } => commands.iter().map(of).collect(),
-            Self::PipeToNewPod {
-                from,
-                member,
-                operation,
-                ..
-            } => vec![of(from), (member.as_str(), operation)],
-            Self::RunHelperPod(helper) => helper
-                .input
-                .iter()
-                .map(of)
-                .chain([(helper.member.as_str(), &helper.operation)])
-                .collect(),
-            _ => Vec::new(),
         }
+        operations
     }
 
     /// The PVC or PV that it deletes, with kubectl's name of its kind.

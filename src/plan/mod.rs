@@ -13,10 +13,13 @@
 mod check;
 mod effect;
 mod event;
+mod footprint;
 mod operation;
+mod origin;
 mod pause;
 mod permission;
 mod phase;
+mod pod_creation;
 mod reads;
 mod relocation;
 mod resize;
@@ -44,9 +47,14 @@ pub use effect::{
     Process, Rebinding, ReboundClaim,
 };
 pub use event::{Amount, Event};
+pub use footprint::{Footprint, NodeUse, Touch, touches};
 pub use operation::Operation;
+pub use origin::{Origin, is_word, quote_author};
 pub use pause::Paused;
-pub use permission::{Permission, ask_for_cluster_role, role_to_ask_for};
+pub use permission::{
+    Permission, ask_for_cluster_role, ask_for_nodes_role, ask_for_pods_role, ask_for_volumes_role,
+    role_to_ask_for,
+};
 pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
 pub use relocation::{
@@ -120,8 +128,9 @@ impl WorkloadRef {
 }
 
 /// The purpose of a plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::VariantNames)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[strum(serialize_all = "camelCase")]
 pub enum Goal {
     /// Scale down.
     ScaleDown {
@@ -227,6 +236,7 @@ impl Goal {
             } => vec![primary.clone(), candidate.clone()],
             Self::ReadPositions | Self::Recover { .. } => set
                 .ordinals()
+                .take(crate::model::MAX_MEMBERS)
                 .map(|ordinal| set.pod_name(ordinal))
                 .collect(),
             Self::StepDown { pod }
@@ -350,6 +360,10 @@ pub struct Plan {
     pub format: u32,
     /// The run that the plan is for.
     pub id: RunId,
+    /// Stored, so that the local copy of a plan that was made from a foreign one proves nothing. A
+    /// stored `Own` counts only on this machine's disk.
+    #[serde(default, skip_serializing_if = "phase::is_default")]
+    pub origin: Origin,
     /// When it was made.
     pub made_at: Timestamp,
     /// Its purpose.
@@ -408,6 +422,10 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "absent")] // the key in stored journals and in `-o json`
     pub left_down: Vec<DownMember>,
+    /// The primary whose next pod the plan and its undo may create, in the steps of
+    /// [`Self::pod_created_in`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub may_create_pod: Option<PodName>,
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
@@ -493,7 +511,7 @@ impl Plan {
         })
     }
 
-    /// Creates an empty plan for the same database, with the same settings.
+    /// Creates an empty plan for the same database, with the same settings and origin.
     pub fn sibling(&self, id: RunId, goal: Goal) -> Self {
         Self {
             format: FORMAT,
@@ -540,6 +558,7 @@ impl Plan {
             && self.statefulsets().eq(other.statefulsets())
             && self.engine == other.engine
             && self.steps_without_positions() == other.steps_without_positions()
+            && self.may_create_pod == other.may_create_pod
             && self.confirmations == other.confirmations
             && overridden(self) == overridden(other)
     }
@@ -559,7 +578,10 @@ impl Plan {
 
     /// Marks the plan as approved.
     pub fn approve(self, _consent: Consent) -> Approved {
-        Approved(self)
+        Approved {
+            plan: self,
+            covers_undo: true,
+        }
     }
 }
 
@@ -576,10 +598,25 @@ pub enum Consent {
 
 /// A plan that was shown and approved. Nothing else is executed.
 #[derive(Clone, Debug)]
-pub struct Approved(Plan);
+pub struct Approved {
+    plan: Plan,
+    covers_undo: bool,
+}
 
 impl Approved {
     pub fn plan(&self) -> &Plan {
-        &self.0
+        &self.plan
+    }
+
+    /// Whether a run that stops may be undone without another question.
+    pub fn covers_undo(&self) -> bool {
+        self.covers_undo
+    }
+
+    pub fn without_undo(self) -> Self {
+        Self {
+            covers_undo: false,
+            ..self
+        }
     }
 }

@@ -1,6 +1,9 @@
 //! A command of an engine, as a plan stores it.
 
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+
+use super::origin::quote_unless_word;
 
 /// The name and the arguments of a command in a container.
 ///
@@ -17,6 +20,11 @@ pub struct Operation {
 
 impl std::fmt::Display for Operation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}({})", self.name, self.arguments.join(", "))
+        let arguments = self
+            .arguments
+            .iter()
+            .map(|argument| quote_unless_word(argument))
+            .join(", ");
+        write!(f, "{}({arguments})", self.name)
     }
 }

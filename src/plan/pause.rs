@@ -27,6 +27,15 @@ struct Pause {
 }
 
 impl Goal {
+    /// Whether it is a failover, a repair or a recovery.
+    pub fn ends_outage(&self) -> bool {
+        self.is_failover()
+            || matches!(
+                self,
+                Self::Promote { from: None, .. } | Self::ReadPositions | Self::Recover { .. }
+            )
+    }
+
     pub fn is_failover(&self) -> bool {
         matches!(
             self,
@@ -38,6 +47,24 @@ impl Goal {
 impl Plan {
     pub fn has_pause(&self) -> bool {
         self.pause().is_some()
+    }
+
+    /// The primary that a switchover or a migration stops, and starts with other volumes.
+    pub fn restarted_primary(&self) -> Option<&PodName> {
+        if let Goal::Exchange {
+            primary,
+            failover: false,
+            ..
+        } = &self.goal
+        {
+            return Some(primary);
+        }
+        if !matches!(self.goal, Goal::Migrate { empty: false, .. }) {
+            return None;
+        }
+        self.phases
+            .iter()
+            .find_map(|phase| phase.undo.restores.as_ref())
     }
 
     /// Makes all steps of an undo a pause.

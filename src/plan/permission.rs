@@ -2,10 +2,13 @@
 
 use crate::phrase::{Text, list, text};
 
-const NAMESPACE_ROLE: &str = "kubectl-stateful-operate (with a RoleBinding)";
-const CLUSTER_ROLE: &str = "kubectl-stateful-operate-cluster (with a ClusterRoleBinding)";
+const NAMESPACE_ROLE: &str = "kubectl-stateful-operate";
+const READ_ROLE: &str = "kubectl-stateful-inspect-cluster";
+const PODS_ROLE: &str = "kubectl-stateful-inspect-all-pods";
+const NODES_ROLE: &str = "kubectl-stateful-operate-nodes";
+const VOLUMES_ROLE: &str = "kubectl-stateful-operate-volumes";
 
-/// A permission in the StatefulSet's namespace.
+/// A permission in the StatefulSet's namespace, or for objects that are in none.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Permission {
     /// `patch`.
@@ -21,7 +24,15 @@ pub struct Permission {
 impl Permission {
     /// Whether its objects are in no namespace.
     pub fn is_cluster_scoped(&self) -> bool {
-        matches!(self.resource, "nodes" | "persistentvolumes")
+        matches!(
+            self.resource,
+            "nodes"
+                | "persistentvolumes"
+                | "storageclasses"
+                | "csinodes"
+                | "volumeattachments"
+                | "volumesnapshotclasses"
+        )
     }
 
     /// Creates a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
@@ -49,9 +60,12 @@ impl std::fmt::Display for Permission {
 
 /// The fix for missing permissions, of which there is at least one.
 pub fn role_to_ask_for(missing: &[Permission]) -> Text {
-    let mut wanted = Vec::new();
+    let mut roles = Vec::new();
+    let mut others = Vec::new();
     for permission in missing {
-        let grant = match (permission.verb, permission.resource) {
+        match (permission.verb, permission.resource) {
+            ("patch", "nodes") => roles.push(NODES_ROLE),
+            ("get" | "patch" | "delete", "persistentvolumes") => roles.push(VOLUMES_ROLE),
             (
                 _,
                 "nodes"
@@ -60,27 +74,58 @@ pub fn role_to_ask_for(missing: &[Permission]) -> Text {
                 | "csinodes"
                 | "volumeattachments"
                 | "volumesnapshotclasses",
-            ) => describe_role(CLUSTER_ROLE),
+            ) => roles.push(READ_ROLE),
             // No role has these, because they can direct a Service to any address.
             ("get" | "patch", "endpoints" | "endpointslices") => {
-                format!("the permission to {permission}")
+                others.push(format!("the permission to {permission}"));
             }
-            _ => describe_role(NAMESPACE_ROLE),
-        };
-        if !wanted.contains(&grant) {
-            wanted.push(grant);
+            _ => roles.push(NAMESPACE_ROLE),
         }
     }
-    text!("ask an administrator for {}", list(&wanted))
+    roles.sort_unstable();
+    roles.dedup();
+    // Both roles include the reads.
+    if roles.contains(&NODES_ROLE) || roles.contains(&VOLUMES_ROLE) {
+        roles.retain(|role| *role != READ_ROLE);
+    }
+    ask_for(&roles, &others)
 }
 
-/// The fix for a user who may not read or change objects outside the namespace.
+/// The fix for a user who may change neither nodes nor PVs.
 pub fn ask_for_cluster_role() -> Text {
-    role_to_ask_for(&[Permission::new("patch", "", "persistentvolumes")])
+    ask_for(&[NODES_ROLE, VOLUMES_ROLE], &[])
 }
 
-fn describe_role(role: &str) -> String {
-    format!("the role {role} of contrib/rbac.yaml")
+/// The fix for a user who may not cordon a node.
+pub fn ask_for_nodes_role() -> Text {
+    ask_for(&[NODES_ROLE], &[])
+}
+
+/// The fix for a user who may not bind a PV to another PVC.
+pub fn ask_for_volumes_role() -> Text {
+    ask_for(&[VOLUMES_ROLE], &[])
+}
+
+/// The fix for a user who may not read the heartbeat of a node, or its pods in other namespaces.
+pub fn ask_for_pods_role() -> Text {
+    ask_for(&[PODS_ROLE], &[])
+}
+
+fn ask_for(roles: &[&str], others: &[String]) -> Text {
+    let mut wanted = Vec::new();
+    for role in roles {
+        let binding = if *role == NAMESPACE_ROLE {
+            "RoleBinding"
+        } else {
+            "ClusterRoleBinding"
+        };
+        wanted.push(format!("the role {role} (with a {binding})"));
+    }
+    if let Some(last) = wanted.last_mut() {
+        last.push_str(" of contrib/rbac.yaml");
+    }
+    wanted.extend_from_slice(others);
+    text!("ask an administrator for {}", list(&wanted))
 }
 
 #[cfg(test)]
@@ -90,12 +135,30 @@ mod tests {
     #[test]
     fn each_role_is_named_once_and_only_if_it_has_the_permission() {
         let patch = |resource| Permission::new("patch", "", resource);
-        let missing = ["nodes", "persistentvolumes", "endpoints"].map(patch);
+        let missing = [
+            Permission::new("get", "", "nodes"),
+            patch("nodes"),
+            patch("endpoints"),
+        ];
         assert_eq!(
             role_to_ask_for(&missing),
-            "ask an administrator for the role kubectl-stateful-operate-cluster (with a \
+            "ask an administrator for the role kubectl-stateful-operate-nodes (with a \
              ClusterRoleBinding) of contrib/rbac.yaml and the permission to patch endpoints"
         );
-        assert!(role_to_ask_for(&[patch("pods")]).contains(NAMESPACE_ROLE));
+        assert!(role_to_ask_for(&[patch("pods")]).contains("operate (with a RoleBinding)"));
+    }
+
+    #[test]
+    fn the_named_roles_exist() {
+        let roles = include_str!("../../contrib/rbac.yaml");
+        for role in [
+            NAMESPACE_ROLE,
+            READ_ROLE,
+            PODS_ROLE,
+            NODES_ROLE,
+            VOLUMES_ROLE,
+        ] {
+            assert!(roles.contains(&format!("name: {role}\n")), "{role}");
+        }
     }
 }

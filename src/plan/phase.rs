@@ -47,7 +47,7 @@ pub struct Phase {
     pub undo: UndoRules,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

@@ -131,6 +131,11 @@ pub struct NewVolume {
 }
 
 impl RelocatedClaim {
+    /// Whether the old PV existed when the plan was made. Only a rebuild works without it.
+    pub fn has_volume(&self) -> bool {
+        !self.volume.uid.is_empty()
+    }
+
     /// The size of the new volume, in bytes.
     pub fn new_bytes(&self) -> u64 {
         self.new.as_ref().map_or(self.bytes, |new| new.bytes)
@@ -269,7 +274,6 @@ impl Stage {
             Self::Discard => {
                 format!("delete the copy pods, and the new PV unless {member} has used it")
             }
-            Self::Reserve if relocation.is_in_place() => format!("unmount the new {volume}"),
             Self::AwaitMember if relocation.is_unpinned => format!("wait for {member} to be ready"),
             Self::Finalize if relocation.is_unpinned => {
                 format!("keep the old {volume}, no longer in use")

@@ -8,7 +8,7 @@ use super::{
     UndoRules,
 };
 use crate::model::{PodName, Rule};
-use crate::phrase::Text;
+use crate::phrase::{Quote, Text};
 
 /// How long the roles count as known after a run has paused writes. A manual promotion is unlikely
 /// within this time.
@@ -115,10 +115,13 @@ pub enum Unreadable {
     #[error("the journal has format {0}; this version reads only format {FORMAT}")]
     Format(u64),
     /// It is damaged, or not a journal.
-    #[error("cannot read the journal: {0}")]
+    #[error("cannot read the journal: {}", Quote::brief(.0))]
     Broken(String),
     /// It is not a run of this program for this StatefulSet.
-    #[error("the journal is forged, or was copied from another StatefulSet: {0}")]
+    #[error(
+        "the journal is forged, or was copied from another StatefulSet: {}",
+        Quote::brief(.0).unmarked()
+    )]
     Invalid(String),
 }
 
@@ -142,10 +145,11 @@ impl Run {
             .map(serde_json::from_str)
             .collect::<Result<_, _>>()
             .map_err(broken)?;
+        let steps = plan.step_count();
         if entries
             .iter()
             .filter_map(|entry| entry.event.step())
-            .any(|step| step > plan.step_count())
+            .any(|step| step > steps)
         {
             return Err(Unreadable::Broken(
                 "an entry refers to a step that does not exist".to_owned(),
@@ -173,6 +177,10 @@ impl Run {
             Some(JournalEvent::Finished) => RunStatus::Finished,
             Some(JournalEvent::Undone { by }) => RunStatus::Undone { by: by.clone() },
             Some(JournalEvent::Abandoned) => RunStatus::Abandoned,
+            Some(JournalEvent::Failed { step, why }) if self.is_foreign() => RunStatus::Stopped {
+                step: *step,
+                why: format!("its journal has the reason {}", Quote::brief(why)),
+            },
             Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped {
                 step: *step,
                 why: why.clone(),
@@ -316,6 +324,32 @@ impl Run {
         }
     }
 
+    /// The members that a promotion, or the way back from an exchange, has begun to fence.
+    pub fn fenced_by_promotion(&self) -> Vec<&PodName> {
+        let goal = &self.plan.goal;
+        let mut members = Vec::new();
+        for (index, step) in self.plan.steps().enumerate() {
+            let has_begun = self.progress(index) != Progress::Waiting;
+            if let Effect::Rebind(rebinding) = &step.effect
+                && rebinding.fenced
+                && has_begun
+            {
+                members.push(&rebinding.member);
+            }
+            let Effect::Fence { member, fenced, .. } = &step.effect else {
+                continue;
+            };
+            if *fenced && has_begun && goal.new_primary().is_some() {
+                members.push(member);
+            }
+            // Before a rejoin, a repair only moves the fence of an earlier run to the volumes.
+            if !fenced && matches!(goal, Goal::Promote { from: None, .. }) {
+                members.retain(|other| *other != member);
+            }
+        }
+        members
+    }
+
     /// Whether an undo would violate a rule.
     pub fn undo_violates(&self, rule: Rule) -> bool {
         self.undo_rules()
@@ -442,6 +476,9 @@ impl Run {
             | RunStatus::Stopped { .. }
             | RunStatus::Undone { .. } => return,
         };
+        if undo.is_foreign() {
+            self.plan.distrust();
+        }
         if let Some(end) = undo.entries.last() {
             self.entries.push(JournalEntry {
                 event,

@@ -55,19 +55,4 @@ impl Sequence {
             Self::Drain(_) => "drain",
         }
     }
-
-    /// Describes the part of the sequence that lies outside the database of its run. Such a part
-    /// cannot be checked against the cluster, so the journal must be trusted.
-    pub fn foreign_part(&self) -> Option<&'static str> {
-        let copy = match self {
-            Self::Drain(_) => return Some("other members of a node"),
-            Self::Rolling(rolling) => &rolling.storage.as_ref()?.copy,
-            Self::Migration { options, .. } => &options.copy,
-        };
-        if copy.image.is_some() {
-            Some("an image for the copy pods")
-        } else {
-            None
-        }
-    }
 }

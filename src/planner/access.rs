@@ -3,13 +3,21 @@
 use super::Situation;
 use crate::model::{Gap, Objection, Resource, Rule};
 use crate::phrase::Text;
-use crate::plan::ask_for_cluster_role;
+use crate::plan::{ask_for_cluster_role, ask_for_volumes_role};
 
 /// Refuses because objects could not be read.
 pub(super) fn not_read(gap: &Gap) -> Objection {
-    let objection = Rule::NotRead.unknown(gap.to_string());
+    with_role(
+        Rule::NotRead.unknown(gap.to_string()),
+        gap,
+        ask_for_cluster_role(),
+    )
+}
+
+/// Adds the request for a role as the fix, if a missing permission has caused the gap.
+pub(super) fn with_role(objection: Objection, gap: &Gap, request: Text) -> Objection {
     if gap.needs_cluster_role() {
-        return objection.fix(ask_for_cluster_role());
+        return objection.fix(request);
     }
     objection
 }
@@ -17,7 +25,8 @@ pub(super) fn not_read(gap: &Gap) -> Objection {
 /// Refuses unless the user can read and patch PVs.
 pub(super) fn check_volumes(situation: &Situation<'_>) -> Option<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Volumes) {
-        return Some(not_read(gap));
+        let objection = Rule::NotRead.unknown(gap.to_string());
+        return Some(with_role(objection, gap, ask_for_volumes_role()));
     }
     let reason = if situation.snapshot.are_volumes_read_only {
         "missing permission to patch persistentvolumes"
@@ -37,7 +46,7 @@ pub(super) fn ask_for_volumes(situation: &Situation<'_>) -> Text {
     if situation.snapshot.fence_denial.is_some() {
         return "ask the owner of the admission policy to allow patches of PVs".into();
     }
-    ask_for_cluster_role()
+    ask_for_volumes_role()
 }
 
 /// Refuses unless the user can give a member other volumes, and see which nodes can use them.

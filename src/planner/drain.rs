@@ -60,6 +60,21 @@ pub struct Departure {
     pub accepted: Vec<Accepted>,
 }
 
+impl Departure {
+    /// A member that stays, because nothing could be planned for its database.
+    pub fn unplanned(member: PodName, objections: Vec<Objection>) -> Self {
+        Self {
+            member,
+            role: None,
+            switchover: None,
+            way: Way::Stop,
+            clients: Clients::Unknown,
+            objections,
+            accepted: Vec::new(),
+        }
+    }
+}
+
 /// The switchover from a member on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,15 +1,17 @@
 //! The steps that keep a member down during a run.
 
+use super::{START_TIMEOUT, Situation};
 use crate::analyze::start_failure;
-use crate::model::{PodName, Snapshot};
-use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo};
+use crate::model::{PodManagement, PodName, Snapshot};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Undo};
 
-/// Timeout for a member to start again. Its volumes may have to be attached to another node.
-const START_TIMEOUT: Timeout = Timeout::seconds(600);
-
-/// Holds a member before its pod is stopped. The undo waits for `back_when`.
-pub(super) fn hold(member: &PodName, back_when: Vec<Check>) -> Step {
-    let undo = Undo::by(release(member).effect, AppliedWhen::Idempotent, back_when);
+/// Holds a member before its pod is stopped. The undo waits for `rejoined_when`.
+pub(super) fn hold(member: &PodName, rejoined_when: Vec<Check>) -> Step {
+    let undo = Undo::by(
+        release(member).effect,
+        AppliedWhen::Idempotent,
+        rejoined_when,
+    );
     Step::idempotent(
         Effect::Hold {
             member: member.clone(),
@@ -46,6 +48,29 @@ pub(super) fn start(member: &PodName, started_when: Vec<Check>) -> Step {
     }
 }
 
+/// Whether the controller may wait for a lower ordinal before it creates the next pod of a member.
+/// Older controllers stop at a held pod even with `Parallel`, such as the one `held_by_plan`.
+pub(super) fn may_wait_for_lower_ordinal(
+    situation: &Situation<'_>,
+    member: &PodName,
+    held_by_plan: Option<&PodName>,
+) -> bool {
+    let set = situation.set_of(member.as_str());
+    let Some(ordinal) = set.ordinal_of(member.as_str()) else {
+        return false;
+    };
+    if set.pod_management == PodManagement::OrderedReady {
+        return ordinal > set.first_ordinal;
+    }
+    (set.first_ordinal..ordinal).any(|lower| {
+        let name = set.pod_name(lower);
+        held_by_plan == Some(&name)
+            || situation
+                .pod(&name)
+                .is_some_and(|pod| pod.is_held() || pod.is_fenced())
+    })
+}
+
 /// Why the pod of a released member can never start on its node, although a new one could.
 pub fn why_pod_must_be_replaced(
     snapshot: &Snapshot,
@@ -67,8 +92,14 @@ pub fn why_pod_must_be_replaced(
     {
         return Some(format!("node/{node} cannot mount pv/{}", volume.meta.name));
     }
+
     // The controller does not replace a failing pod when its template is corrected.
-    if start_failure(pod).is_some() && pod.revision() != Some(set.status.update_revision.as_str()) {
+    let next_revision = if set.is_held_by_partition(set.ordinal_of(member.as_str())?) {
+        &set.status.current_revision
+    } else {
+        &set.status.update_revision
+    };
+    if start_failure(pod).is_some() && pod.revision() != Some(next_revision.as_str()) {
         return Some("it fails, and its template has changed".to_owned());
     }
     None

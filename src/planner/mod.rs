@@ -53,8 +53,8 @@ pub use promote::{
 };
 pub use recover::{Position, Source, positions};
 pub use resize::{
-    ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation,
-    resize_containers, storage_notes, usage_probe,
+    ContainerResize, ContainerSizes, check_fit, plan_recreation, resize_containers, storage_notes,
+    usage_probe,
 };
 pub use restart::{Action, Restart, Schedule, outline, plan_action, select_pods};
 pub use scale::down::{ScaleDown, scale_down};
@@ -62,10 +62,20 @@ pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{out_of_scope, scope_reads, validate};
 pub use situation::Situation;
 pub use stop::{outage_note, redundancy_note};
-pub use undo::{check_reversible, lost_source, promoting_pod, undo, undo_risks, way_back};
+pub use undo::{
+    check_reversible, leaves_primary_fenced, lost_source, promoting_pod, undo, undo_risks, way_back,
+};
 pub use verified::{require_verified_engine, unverified_objection};
 
 use crate::model::Objection;
+use crate::plan::Timeout;
+
+/// How long a member may take to start and to become ready. That may include the attachment of its
+/// volumes, and a crash recovery.
+const START_SECONDS: u64 = 600;
+
+/// [`START_SECONDS`] as the timeout of a step.
+const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
 
 /// The reasons why an operation is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]

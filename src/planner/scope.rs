@@ -2,14 +2,14 @@
 //! (docs/security.md).
 
 use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
-use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label};
 use crate::engines;
 use crate::model::{
-    AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal,
+    AddressList, Endpoint, Pod, PodName, Resource, Snapshot, Volume, Workload, copy_claim_name,
+    helper_pod_name, is_name, parse_ordinal,
 };
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, ObjectRef, Plan, Relocation, RequiredReads,
-    ResizeEffect,
+    BoundVolume, Effect, EndpointTarget, Goal, Plan, Relocation, RequiredReads, ResizeEffect, Touch,
 };
 
 /// Checks what needs no cluster: the plan has only known operations with valid arguments, and names
@@ -35,19 +35,25 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
         "it refers to a StatefulSet in another namespace",
     )?;
 
-    let reversals: Vec<_> = plan
-        .steps()
-        .filter_map(crate::plan::Step::reversed)
-        .collect();
-    let additions = plan
-        .phases
-        .iter()
-        .filter_map(|phase| phase.undo.finally.as_deref());
-    let additions = additions.chain(plan.phases.iter().flat_map(|phase| &phase.undo.way_back));
-    plan.steps()
-        .chain(&reversals)
-        .chain(additions)
-        .try_for_each(|step| validate_effect(plan, &step.effect))
+    require(
+        plan.left_down
+            .iter()
+            .map(|down| &down.pod)
+            .chain(&plan.may_create_pod)
+            .all(|pod| is_member(plan, pod.as_str())),
+        "it refers to a member of another StatefulSet",
+    )?;
+
+    plan.footprint()
+        .effects()
+        .into_iter()
+        .try_for_each(|effect| validate_effect(plan, effect))
+}
+
+fn is_member(plan: &Plan, pod: &str) -> bool {
+    pod.rsplit_once('-').is_some_and(|(stem, end)| {
+        plan.statefulsets().any(|set| set.name.0 == stem) && parse_ordinal(end).is_some()
+    })
 }
 
 fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
@@ -56,14 +62,9 @@ fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
 
 fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
     let workload = &plan.workload;
-    let is_member = |pod: &str| {
-        let is_set = |name| plan.statefulsets().any(|set| set.name.0 == name);
-        pod.rsplit_once('-')
-            .is_some_and(|(set, end)| is_set(set) && parse_ordinal(end).is_some())
-    };
     for pod in effect.members() {
         require(
-            is_member(pod),
+            is_member(plan, pod),
             format!("{pod:?} is not a member of statefulset/{}", workload.name),
         )?;
     }
@@ -74,7 +75,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
             && let Some(removed) = operation.arguments.last()
         {
             require(
-                is_member(removed),
+                is_member(plan, removed),
                 format!("{operation} is not about a member"),
             )?;
         }
@@ -116,7 +117,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
             member, volumes, ..
         } => are_of_member(plan, volumes, member),
         Effect::Rebind(rebinding) => {
-            is_member(rebinding.source.as_str())
+            is_member(plan, rebinding.source.as_str())
                 && rebinding
                     .claims
                     .iter()
@@ -196,36 +197,48 @@ fn is_valid_relocation(
         })
 }
 
-/// What [`out_of_scope`] must read for these effects.
-pub fn scope_reads<'e>(effects: impl IntoIterator<Item = &'e Effect>) -> RequiredReads {
+/// What [`out_of_scope`] needs to relate these objects to a StatefulSet.
+pub fn scope_reads(touches: &[Touch<'_>]) -> RequiredReads {
     let mut reads = RequiredReads {
         pods: true,
         services: true,
         ..RequiredReads::default()
     };
-    for effect in effects {
-        let has_node =
-            !nodes_of(effect).is_empty() || matches!(effect, Effect::OutOfService { .. });
-        reads.every_node |= has_node;
-        reads.volumes |=
-            has_node || matches!(effect, Effect::DeleteVolume { .. } | Effect::Rebind(_));
-        reads.endpoints |= matches!(effect, Effect::ReplaceEndpoint { .. });
+    for touch in touches {
+        match touch {
+            Touch::Volume { .. } => reads.volumes = true,
+            Touch::Endpoint { .. } => reads.endpoints = true,
+            Touch::Command { operation, .. } => {
+                reads.endpoints |= engines::hosts(operation).next().is_some();
+            }
+            Touch::Claim(_)
+            | Touch::Node(..)
+            | Touch::SnapshotSource(_)
+            | Touch::Image(_)
+            | Touch::Selector(_)
+            | Touch::MembersOn(_) => {}
+        }
     }
     reads
 }
 
-/// Lists the objects, addresses and images in these effects that the cluster does not relate to the
-/// StatefulSet. Objects that no longer exist are left out: an effect applies only to its planned
-/// uid.
-pub fn out_of_scope<'e>(
+/// Lists the objects and addresses that the cluster does not relate to the StatefulSet.
+/// `reads` is what the snapshot has: an object that was not read is listed. One that is known to be
+/// deleted is not, because an effect applies only to its planned uid.
+pub fn out_of_scope(
     workload: &Workload,
     snapshot: &Snapshot,
-    effects: impl IntoIterator<Item = &'e Effect>,
+    reads: RequiredReads,
+    touches: &[Touch<'_>],
 ) -> Vec<String> {
-    let scope = Scope { workload, snapshot };
-    let mut found: Vec<String> = effects
-        .into_iter()
-        .flat_map(|effect| scope.violations(effect))
+    let scope = Scope {
+        workload,
+        snapshot,
+        has_all_volumes: reads.volumes && snapshot.gap(Resource::Volumes).is_none(),
+    };
+    let mut found: Vec<String> = touches
+        .iter()
+        .flat_map(|touch| scope.violations(*touch))
         .collect();
     found.extend(unrelated_sets(workload, snapshot));
     found.sort();
@@ -255,130 +268,36 @@ fn unrelated_sets(workload: &Workload, snapshot: &Snapshot) -> Vec<String> {
         .collect()
 }
 
-/// The nodes that an effect changes or uses, and on which the StatefulSet therefore must have a pod
-/// or a volume.
-fn nodes_of(effect: &Effect) -> Vec<&ObjectRef> {
-    if let Effect::Cordon { node, .. }
-    | Effect::OutOfService {
-        node,
-        tainted: true,
-        ..
-    } = effect
-    {
-        vec![node]
-    } else if let Effect::Relocate { relocation, .. } = effect
-        && !(relocation.empty && relocation.is_in_place())
-    {
-        vec![&relocation.source.node]
-    } else {
-        Vec::new()
-    }
-}
-
 struct Scope<'a> {
     workload: &'a Workload,
     snapshot: &'a Snapshot,
+    has_all_volumes: bool,
 }
 
 impl Scope<'_> {
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other effects refer only to hosts, nodes, and pods, whose owner is checked \
-                  when they are sent"
-    )]
-    fn violations(&self, effect: &Effect) -> Vec<String> {
-        let hosts = effect
-            .operations()
-            .into_iter()
-            .flat_map(|(_, operation)| engines::hosts(operation));
-        let hosts = hosts
-            .filter(|host| !self.is_own_host(host))
-            .map(|host| format!("the address {host}"));
-        let nodes = nodes_of(effect)
-            .into_iter()
-            .filter(|node| !self.is_own_node(node));
-        let mut found: Vec<String> = hosts
-            .chain(nodes.map(|node| format!("node/{}", node.name)))
-            .collect();
-        match effect {
-            Effect::DeleteClaim { claim } => found.extend(self.foreign_claim(claim)),
-            Effect::Resize(ResizeEffect::Claims { claims, .. }) => {
-                found.extend(claims.iter().filter_map(|claim| self.foreign_claim(claim)));
+    fn violations(&self, touch: Touch<'_>) -> Vec<String> {
+        let is_related = match touch {
+            // The owner of the pod is checked when the command is sent.
+            Touch::Command { operation, .. } => {
+                return engines::hosts(operation)
+                    .filter(|host| !self.is_own_host(host))
+                    .map(|host| format!("the address {host}"))
+                    .collect();
             }
-            Effect::SnapshotClaims { claims } => {
-                let is_mounted = |claim: &&ObjectRef| {
-                    self.pods()
-                        .flat_map(|pod| &pod.claims)
-                        .any(|(_, name)| name.0 == claim.name)
-                };
-                let others = claims
-                    .iter()
-                    .map(|(claim, _)| claim)
-                    .filter(|claim| !is_mounted(claim));
-                found.extend(others.filter_map(|claim| self.foreign_claim(claim)));
-            }
-            Effect::DeleteVolume { volume, .. } => found.extend(self.foreign_volume(volume, None)),
-            // The effects themselves make sure that each PV is that of its PVC.
-            Effect::Fence { volumes, .. } => {
-                found.extend(
-                    volumes
-                        .iter()
-                        .filter_map(|volume| self.foreign_claim(&volume.claim)),
-                );
-            }
-            Effect::Rebind(rebinding) => {
-                for claim in &rebinding.claims {
-                    if !self.is_own_claim(&claim.name) {
-                        found.push(format!("pvc/{}", claim.name));
-                    }
-                    found.extend(
-                        [&claim.from, &claim.to]
-                            .into_iter()
-                            .filter_map(|volume| self.foreign_volume(volume, None)),
-                    );
-                }
-            }
-            Effect::RunHelperPod(helper) => {
-                found.extend(
-                    helper
-                        .volumes
-                        .fenced()
-                        .iter()
-                        .filter_map(|volume| self.foreign_claim(&volume.claim)),
-                );
-            }
-            Effect::Relocate { relocation, .. } => {
-                found.extend(
-                    relocation
-                        .image
-                        .iter()
-                        .map(|image| format!("the image {image}")),
-                );
-                for relocated in &relocation.claims {
-                    found.extend(self.foreign_claim(&relocated.claim));
-                    found.extend(
-                        self.foreign_volume(&relocated.volume, Some(&relocated.claim.name)),
-                    );
-                }
-            }
-            Effect::ReplaceEndpoint { list, from, to, .. }
-                if !self.is_own_endpoint(list, from, to) =>
-            {
-                found.push(format!(
-                    "the addresses {} and {} in {list}",
-                    from.address, to.address
-                ));
-            }
-            Effect::OutOfService {
-                node,
-                tainted: false,
-                member,
-            } if !self.has_tainted(node, member) => {
-                found.push(format!("the taint of node/{}", node.name));
-            }
-            _ => {}
+            Touch::Claim(name) => self.is_own_claim(name),
+            Touch::SnapshotSource(name) => self.is_own_claim(name) || self.is_mounted(name),
+            Touch::Volume { name, claim } => self.may_change_volume(name, claim),
+            // A selector is patched only while it names a member. Nodes are checked with the proofs
+            // of their writes. An image is shown, and gets no more than that of the template.
+            Touch::Selector(_) | Touch::Node(..) | Touch::Image(_) => true,
+            Touch::Endpoint { list, from, to } => self.is_own_endpoint(list, from, to),
+            Touch::MembersOn(_) => false,
+        };
+        if is_related {
+            Vec::new()
+        } else {
+            vec![touch.to_string()]
         }
-        found
     }
 
     fn pods(&self) -> impl Iterator<Item = &Pod> {
@@ -410,65 +329,29 @@ impl Scope<'_> {
         })
     }
 
-    fn foreign_claim(&self, claim: &ObjectRef) -> Option<String> {
-        if self.is_own_claim(&claim.name) {
-            return None;
-        }
-        Some(format!("pvc/{}", claim.name))
+    fn is_mounted(&self, claim: &str) -> bool {
+        self.pods()
+            .flat_map(|pod| &pod.claims)
+            .any(|(_, name)| name.0 == claim)
     }
 
+    /// Whether a PV refers to a PVC of a member, or to the temporary PVC of its copy.
     fn is_own_volume(&self, volume: &Volume) -> bool {
-        let namespace = &self.workload.meta.namespace;
-        volume.claim.as_ref().is_some_and(|claim| {
-            claim.namespace == *namespace && self.is_own_claim(claim.name.as_str())
-        })
-    }
-
-    /// Names a PV that was not bound to a PVC of the StatefulSet, or not to `claim`.
-    fn foreign_volume(&self, planned: &ObjectRef, claim: Option<&str>) -> Option<String> {
-        let volume = self
-            .snapshot
-            .volumes
-            .iter()
-            .find(|volume| volume.meta.name == planned.name)?;
-        let has_claim = claim.is_none_or(|name| {
-            volume
-                .claim
-                .as_ref()
-                .is_some_and(|found| found.name.0 == name)
-        });
-        if self.is_own_volume(volume) && has_claim {
-            return None;
-        }
-        Some(format!("pv/{}", planned.name))
-    }
-
-    fn is_own_node(&self, planned: &ObjectRef) -> bool {
-        let Some(node) = self
-            .snapshot
-            .nodes
-            .iter()
-            .find(|node| node.meta.name == planned.name)
-        else {
-            return true;
+        let Some(claim) = &volume.claim else {
+            return false;
         };
-        let mut terms = self
-            .snapshot
-            .volumes
-            .iter()
-            .filter(|volume| self.is_own_volume(volume))
-            .flat_map(|volume| &volume.node_terms);
-        self.pods().any(|pod| pod.node == Some(node.name())) || terms.any(|term| term.matches(node))
+        let name = claim.name.as_str();
+        let original = name.strip_prefix(&copy_claim_name("")).unwrap_or(name);
+        claim.namespace == self.workload.meta.namespace && self.is_own_claim(original)
     }
 
-    fn has_tainted(&self, planned: &ObjectRef, member: &PodName) -> bool {
-        let own = (self.workload.meta.namespace.as_str(), member.as_str());
-        let mut nodes = self
-            .snapshot
-            .nodes
-            .iter()
-            .filter(|node| node.meta.name == planned.name);
-        nodes.all(|node| node.out_of_service_for() == Some(own) || !node.is_out_of_service())
+    fn may_change_volume(&self, name: &str, claim: Option<&str>) -> bool {
+        let volumes = &self.snapshot.volumes;
+        let Some(volume) = volumes.iter().find(|volume| volume.meta.name == name) else {
+            return self.has_all_volumes;
+        };
+        let bound_to = volume.claim.as_ref().map(|found| found.name.as_str());
+        self.is_own_volume(volume) && (claim.is_none() || claim == bound_to)
     }
 
     fn has_address(&self, address: &str) -> bool {
@@ -506,7 +389,28 @@ impl Scope<'_> {
             })
     }
 
-    /// Whether an address is that of a member, or of a Service that selects one. Only the default
+    /// Whether a Service selects a member, and leads nowhere else.
+    fn is_own_service(&self, name: &str) -> bool {
+        let services = &self.snapshot.services;
+        let Some(service) = services.iter().find(|service| service.meta.name == name) else {
+            return false;
+        };
+        if service.kind == "ExternalName" || !self.pods().any(|pod| service.selects(pod)) {
+            return false;
+        }
+
+        let is_member = |endpoint: &Endpoint| match &endpoint.pod {
+            Some(pod) if endpoint.written.is_none() => self.set_of(pod.as_str()).is_some(),
+            Some(_) | None => endpoint.addresses.iter().all(|ip| self.has_address(ip)),
+        };
+        self.snapshot
+            .endpoints
+            .iter()
+            .filter(|endpoint| endpoint.service == name)
+            .all(is_member)
+    }
+
+    /// Whether an address is that of a member, or of a Service of the members. Only the default
     /// cluster domain is known.
     fn is_own_host(&self, address: &str) -> bool {
         if address.parse::<std::net::IpAddr>().is_ok() {
@@ -517,31 +421,29 @@ impl Scope<'_> {
             .rsplit_once(':')
             .filter(|(_, port)| port.parse::<u16>().is_ok())
             .map_or(address, |(host, _)| host);
-        let (first, _) = host.split_once('.').unwrap_or((host, ""));
-        let selects_member = |name: &str| {
-            let mut services = self
-                .snapshot
-                .services
-                .iter()
-                .filter(|service| service.meta.name == name);
-            services.any(|service| {
-                !service.selector.is_empty()
-                    && self
-                        .pods()
-                        .any(|pod| selects_labels(service, &pod.meta.labels))
-            })
-        };
-        let service = match self.set_of(first) {
-            Some(set) => format!("{first}.{}", set.service),
-            None if selects_member(first) => first.to_owned(),
-            None => return self.has_address(host.trim_matches(['[', ']'])),
-        };
-
-        // Other forms are looked up on the internet if the pod is down: `db-0.db.shop` is in the
+        // Other domains are looked up on the internet if the pod is down: `db-0.db.shop` is in the
         // top-level domain `shop`.
-        let domain = host.strip_prefix(&format!("{service}.{}.svc", self.workload.meta.namespace));
-        host == first
-            || host == service
-            || matches!(domain, Some("" | ".cluster.local" | ".cluster.local."))
+        let domain = format!(".{}.svc", self.workload.meta.namespace);
+        let qualified = ["", ".cluster.local", ".cluster.local."]
+            .iter()
+            .find_map(|end| host.strip_suffix(&format!("{domain}{end}")));
+        let name = qualified.unwrap_or(host);
+        if self.is_own_service(name) || self.has_address(host.trim_matches(['[', ']'])) {
+            return true;
+        }
+
+        // A pod has no DNS record under its name alone.
+        let Some((pod, service)) = name.split_once('.') else {
+            return false;
+        };
+        let Some(set) = self.set_of(pod) else {
+            return false;
+        };
+        if service.is_empty() || service != set.service {
+            return false;
+        }
+
+        // Without such a pod, a Service `db-9` in a namespace `db` answers for `db-9.db`.
+        qualified.is_some() || set.has_member(pod) || self.pods().any(|own| own.meta.name == pod)
     }
 }

@@ -13,7 +13,7 @@ use crate::model::{
     Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
-use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Plan, RunId, Step, WorkloadRef};
+use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Step, WorkloadRef};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
 const STOP_MARGIN_SECONDS: u64 = 60;
@@ -106,6 +106,7 @@ impl<'a> Situation<'a> {
 
         Plan {
             format: FORMAT,
+            origin: Origin::Own,
             id,
             made_at: now,
             goal,
@@ -131,6 +132,7 @@ impl<'a> Situation<'a> {
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),
+            may_create_pod: None,
             part_of: None,
             claims: self
                 .snapshot
@@ -540,7 +542,7 @@ impl<'a> Situation<'a> {
                 volume
                     .claim
                     .as_ref()
-                    .is_none_or(|claim| claim.namespace == *namespace)
+                    .is_some_and(|claim| claim.namespace == *namespace)
             })
             .collect()
     }

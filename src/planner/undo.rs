@@ -118,13 +118,22 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }])
 }
 
-/// The pod of the candidate, if an exchange has stopped during the promotion of its data. An
-/// [`undo`] needs that pod to cancel the promotion, and a new one cannot start while it is held.
+/// The pod of the candidate of an exchange, if an [`undo`] needs it and no new one could start.
 /// Without it there is still the [`way_back`], which loses nothing at this point.
+///
+/// During the promotion, the candidate stays held until that pod has cancelled it. In a failover,
+/// a new pod may wait for the failed primary, so the held one is needed before the promotion too.
 pub fn promoting_pod(run: &Run) -> Option<&ObjectRef> {
     let candidate = WayBack::of(&run.plan)?.candidate;
-    let promotion = run.plan.point_of_no_return()?;
-    if run.progress(promotion) != Progress::Began {
+    let is_needed = match run.progress(run.plan.point_of_no_return()?) {
+        Progress::Waiting => {
+            let is_hold = |step: &Step| matches!(step.effect, Effect::Hold { .. });
+            run.plan.goal.is_failover() && run.changes().any(is_hold)
+        }
+        Progress::Began => true,
+        Progress::Done => false,
+    };
+    if !is_needed {
         return None;
     }
     run.plan
@@ -191,7 +200,13 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
     // The candidate of a failover has the only data that works, and the failed primary stays
     // fenced.
     if run.plan.goal.is_failover() && run.irreversible_reason().is_none() {
-        let notes = vec![text!("once {candidate} runs again, start a new failover")];
+        let set = &run.plan.workload;
+        // With OrderedReady, the controller creates no pod after that of the fenced primary.
+        let notes = vec![text!(
+            "the failed primary stays fenced; once {candidate} runs again, start a new failover; \
+             if it gets no pod, see {}",
+            kubectl("stateful status {} -n {}", &[&set.name, &set.namespace])
+        )];
         return Some(
             Plan { notes, ..empty }.with_phases([Phase::of([super::hold::release(candidate)])]),
         );
@@ -228,6 +243,13 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         rebuild
     )];
     Some(Plan { notes, ..empty }.with_phases([Phase::of(steps)]))
+}
+
+/// Whether an undo only releases the candidate of a failover. It then has none of the risks of a
+/// primary that starts again.
+pub fn leaves_primary_fenced(run: &Run, undo: &Plan) -> bool {
+    let is_release = |step: &Step| matches!(step.effect, Effect::Release { .. });
+    run.plan.goal.is_failover() && undo.step_count() == 1 && undo.steps().all(is_release)
 }
 
 /// The steps of a run with their numbers and rules, in the order in which they are undone.
@@ -456,6 +478,10 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
 
 /// The reasons against an undo that its journal shows.
 pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
+    if leaves_primary_fenced(run, undo) {
+        return Vec::new();
+    }
+
     let mut objections = Vec::new();
     for (rule, why) in run.undo_rules().flat_map(|rules| &rules.risks) {
         // A journal may be forged, so its text is never shown as a fix.

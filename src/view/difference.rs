@@ -55,6 +55,13 @@ pub(super) fn differences(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Diffe
             .map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))),
     );
     found.extend(diff_steps(before, now, replaced.is_empty()));
+    if before.may_create_pod != now.may_create_pod {
+        for (kind, plan) in [(ChangeKind::Gone, before), (ChangeKind::New, now)] {
+            if let Some(member) = &plan.may_create_pod {
+                found.push(Difference::new(kind, super::plan::pod_creation(member)));
+            }
+        }
+    }
     found.extend(diff_notes(before, now, flags));
     let is_new = |one: &&Accepted| {
         before
@@ -267,6 +274,7 @@ mod tests {
     fn plan(from: u32, steps: Vec<Step>, notes: &[&str]) -> Plan {
         Plan {
             format: FORMAT,
+            origin: crate::plan::Origin::Own,
             id: RunId("one".to_owned()),
             made_at: Timestamp::UNIX_EPOCH,
             goal: Goal::ScaleDown { from, to: 2 },
@@ -291,6 +299,7 @@ mod tests {
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),
+            may_create_pod: None,
             part_of: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).into()).collect(),

@@ -189,6 +189,7 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     ways.into_iter()
         .flatten()
         .chain(destinations)
+        .chain(plan::image_notes(outline.plans()))
         .chain(accepted.map(ToString::to_string))
         .chain(risks)
         .chain(unverified)

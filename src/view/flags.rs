@@ -218,6 +218,7 @@ impl AddFlags for Plan {
             phases,
             format: _,
             id: _,
+            origin: _,
             made_at: _,
             goal: _,
             workload: _,
@@ -235,6 +236,7 @@ impl AddFlags for Plan {
             failed_at: _,
             unreachable: _,
             left_down: _,
+            may_create_pod: _,
             claims: _,
             part_of: _,
         } = self;

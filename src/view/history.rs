@@ -6,7 +6,7 @@ use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
-use crate::plan::{Goal, Run, RunStatus, Unreadable};
+use crate::plan::{Goal, Run, RunStatus, Unreadable, quote_author};
 
 /// A run in the journal.
 pub struct Line {
@@ -116,7 +116,12 @@ pub(super) fn started_by(run: &Run) -> String {
         .opened()
         .map(|entry| entry.author.as_str())
         .unwrap_or_default();
-    author.split(" pid ").next().unwrap_or_default().to_owned()
+    let user = author.split(" pid ").next().unwrap_or_default();
+    if run.is_foreign() {
+        quote_author(user)
+    } else {
+        user.to_owned()
+    }
 }
 
 /// How a run has ended, and the reason if it is unfinished.

@@ -46,9 +46,11 @@ pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
 
 fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     // Writes have stopped before a failover starts.
-    let takeover = plan
-        .restoring_step()
-        .filter(|_| matches!(plan.goal, Goal::Exchange { .. }));
+    let takeover = if matches!(plan.goal, Goal::Exchange { .. }) {
+        plan.restoring_step()
+    } else {
+        None
+    };
     let core = takeover.map(|last| 0..=last).or_else(|| plan.outage());
     let core = core.or_else(|| plan.point_of_no_return().map(|step| step..=step));
     let part = |index| match &core {
@@ -65,12 +67,9 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
                 || takeover.is_some() && matches!(step.effect, Effect::DeletePod { .. })
         };
         let is_routine = steps.len() > 1 && steps.iter().all(|(_, step)| is_titled(step));
-        match part(first)
-            .and_then(|part| title(plan, part))
-            .filter(|_| is_routine)
-        {
-            Some(title) => phases.push((first..first + steps.len(), title)),
-            None => phases.extend(
+        match part(first).and_then(|part| title(plan, part)) {
+            Some(title) if is_routine => phases.push((first..first + steps.len(), title)),
+            Some(_) | None => phases.extend(
                 steps
                     .iter()
                     .map(|(at, step)| (*at..at + 1, super::plan::describe(step))),
@@ -83,6 +82,18 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
 /// What the steps of a part do together; `None` if each of them matters.
 fn title(plan: &Plan, part: Part) -> Option<String> {
     let has_new_volumes = plan.stage(Stage::Swap).is_some();
+    // The image takes the place of other words, because the screen has no row to spare.
+    if part == Part::Before
+        && has_new_volumes
+        && let Goal::Migrate { pod, empty, .. } = &plan.goal
+        && let [image] = plan.images()[..]
+    {
+        return Some(if *empty {
+            format!("prepare new volumes with the image {image}")
+        } else {
+            format!("copy while {pod} runs, with the image {image}")
+        });
+    }
     Some(match (&plan.goal, part) {
         (
             Goal::Promote {
@@ -257,7 +268,7 @@ fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
         } | Goal::StepDown { .. }
             | Goal::LeadShards { .. }
     );
-    if let Some((data, clients)) = summary.split_once("; ").filter(|_| is_switchover) {
+    if is_switchover && let Some((data, clients)) = summary.split_once("; ") {
         vec![("data", data.to_owned()), ("clients", clients.to_owned())]
     } else if let Some(step) = plan.restoring_step() {
         vec![

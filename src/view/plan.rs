@@ -6,9 +6,12 @@ use super::difference::{ChangeKind, differences};
 use super::paragraph::{Paragraph, labelled_command};
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
-use crate::model::{Command, Request};
+use crate::model::{Command, PodName, Request};
 use crate::phrase::{self, Text, ToText, text};
-use crate::plan::{DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
+use crate::plan::{
+    DownMember, Effect, Footprint, Goal, Plan, Progress, Run, RunStatus, Sequence, Step, Touch,
+    Undo, When, touches,
+};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -26,8 +29,6 @@ pub enum Detail {
     Effect,
     /// Also its checks, its timeout and its undo (`-o wide`).
     Checks,
-    /// Also the operations that it runs, for a plan whose descriptions cannot be trusted.
-    Operations,
 }
 
 /// Writes a plan that has not been started: on a terminal its phases, for a log or with details
@@ -44,7 +45,13 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     .write(&mut out, screen);
     if detail == Detail::Effect && screen.height.is_some() {
         phases::write_phases(&mut out, plan, screen);
-        for note in plan.notes.iter().chain(&plan.interim_notes) {
+        let creation = plan.pod_created_from(0).map(pod_creation).map(Text::from);
+        for note in plan
+            .notes
+            .iter()
+            .chain(&plan.interim_notes)
+            .chain(&creation)
+        {
             Paragraph {
                 prefix: "  - ",
                 prefix_style: DIM,
@@ -91,15 +98,9 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             );
         }
         point_of_no_return(&mut out, plan, index, screen);
-        draw_step(&mut out, index, step, screen);
-        if detail >= Detail::Checks {
+        draw_step(&mut out, index, step, plan.pod_created_in(index), screen);
+        if detail == Detail::Checks {
             draw_checks(&mut out, step, screen);
-        }
-        if detail == Detail::Operations {
-            draw_operations(&mut out, "runs       ", &step.effect, screen);
-            step.reversed()
-                .into_iter()
-                .for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
         }
         if plan.outage().is_some_and(|steps| *steps.end() == index) {
             line(
@@ -433,8 +434,22 @@ pub(super) fn describe(step: &Step) -> String {
     }
 }
 
-fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
-    let (prefix, body) = (format!("  {:>2}  ", index + 1), describe(step));
+pub(super) fn pod_creation(member: &PodName) -> String {
+    format!("create pod/{member} if the StatefulSet waits for a lower ordinal")
+}
+
+fn draw_step(
+    out: &mut String,
+    index: usize,
+    step: &Step,
+    created_pod: Option<&PodName>,
+    screen: &Screen,
+) {
+    let prefix = format!("  {:>2}  ", index + 1);
+    let body = match created_pod {
+        Some(member) => format!("{}; {}", describe(step), pod_creation(member)),
+        None => describe(step),
+    };
     Paragraph {
         prefix: &prefix,
         prefix_style: DIM,
@@ -478,19 +493,53 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
     }
 }
 
-fn draw_operations(out: &mut String, label: &str, effect: &Effect, screen: &Screen) {
-    let prefix = format!("{:INDENT$}{label}", "");
-    for (pod, operation) in effect.operations() {
-        let body = format!("{operation} in {pod}");
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: WARNING,
-            body: &body,
-            body_style: PLAIN,
-            indent: prefix.len(),
-        }
-        .write(out, screen);
+/// Writes what the steps of a foreign plan do not name: the further steps of its undo, and all
+/// objects and images.
+pub fn footprint(plan: &Plan, footprint: &Footprint<'_>, screen: &Screen) -> String {
+    let names = |found: &[Touch<'_>]| found.iter().map(ToString::to_string).unique().join(", ");
+    let mut lines = Vec::new();
+    for effect in &footprint.additions {
+        lines.push(("undo", format!("may also {effect}")));
     }
+    if let Some(member) = footprint.created_pod {
+        lines.push((
+            "creates",
+            format!("pod/{member} from its template, if needed"),
+        ));
+    }
+    if let Some(volume) = plan.volume {
+        lines.push(("risk", format!("runs with --volume {volume}")));
+    }
+    lines.push(("touches", names(&touches(&footprint.effects()))));
+
+    let beyond = footprint
+        .sequence
+        .map(Sequence::touches)
+        .unwrap_or_default();
+    if !beyond.is_empty() {
+        let label = if plan.drain().is_some() {
+            "skipped"
+        } else {
+            "then"
+        };
+        lines.push((
+            label,
+            format!("the further runs, which name {}", names(&beyond)),
+        ));
+    }
+
+    let mut out = String::new();
+    phases::write_labelled(&mut out, lines, screen);
+    out
+}
+
+/// A note for each image in these plans that is not the image of a member.
+pub(super) fn image_notes<'p>(plans: impl Iterator<Item = &'p Plan>) -> Vec<String> {
+    plans
+        .flat_map(Plan::images)
+        .unique()
+        .map(|image| format!("helper pods use the image {image}"))
+        .collect()
 }
 
 /// The result of a step that waits for no check; `None` if it would only repeat the text of the

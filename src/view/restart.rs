@@ -135,6 +135,9 @@ fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
             write(&mut out, "      ", &line.render(&screen.flags), PLAIN);
         }
     }
+    for note in plan::image_notes(outline.plans()) {
+        write(&mut out, "  - ", &note, PLAIN);
+    }
     for note in &outline.notes {
         write(&mut out, "  - ", &note.render(&screen.flags), PLAIN);
     }
@@ -148,6 +151,9 @@ fn particulars(plan: &Plan, summaries: Summaries) -> Vec<Text> {
         .steps()
         .filter(|step| is_restart && !step.effect.operations().is_empty());
     let mut lines: Vec<Text> = steps.map(|step| step.effect.to_text()).collect();
+    if let Some(member) = plan.pod_created_from(0) {
+        lines.push(plan::pod_creation(member).into());
+    }
     if summaries == Summaries::Shown {
         lines.push(plan.summary.to_text());
     }

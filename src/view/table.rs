@@ -17,6 +17,12 @@ const NARROW_GAP: usize = 2;
 /// Columns from this rank on are optional.
 pub(super) const OPTIONAL_RANK: u8 = 9;
 
+/// The longest text of a cell, in characters. Every other row is padded to the same width.
+const MAX_CELL_CHARS: usize = 1000;
+
+/// How many ways to cut the names of a column are tried: all ways for names of 63 characters.
+const MAX_CUTS: usize = 2000;
+
 /// A cell with cleaned text.
 pub(super) struct Cell {
     text: String,
@@ -31,8 +37,9 @@ impl Cell {
     }
 
     pub(super) fn styled(content: impl AsRef<str>, style: Style) -> Self {
+        let cleaned = text::clean(content.as_ref());
         Self {
-            text: text::clean(content.as_ref()).into_owned(),
+            text: text::cut_after(&cleaned, MAX_CELL_CHARS, MAX_CELL_CHARS, false),
             style,
             has_value: true,
         }
@@ -110,7 +117,7 @@ impl Column {
             starts.sort_by_key(|start| start.abs_diff(limit / 2));
             starts.into_iter().map(move |start| (limit, start))
         });
-        let mut candidates = cuts.map(|(limit, start)| {
+        let mut candidates = cuts.take(MAX_CUTS).map(|(limit, start)| {
             full.iter()
                 .map(|name| text::cut_after(name, start, limit, screen.unicode))
                 .collect::<Vec<_>>()

@@ -71,7 +71,7 @@ impl Object for VolumeAttachment {
             problem: status
                 .detach_error
                 .or(status.attach_error)
-                .map(|problem| problem.message),
+                .map(|problem| problem.message.into()),
         });
     }
 }

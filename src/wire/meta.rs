@@ -4,12 +4,21 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::convert_all;
 use super::scalar::Time;
+use super::{convert_all, exact};
 use crate::model;
+use crate::phrase::name_or_quote;
 
 /// The annotation with a complete copy of the object, possibly with secrets: never kept.
 pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// The annotations whose values are shown as names. The API server does not validate them.
+const WITH_NAMES: [&str; 4] = [
+    model::DATABASE_ANNOTATION,
+    "kubectl-stateful.io/container",
+    "kubectl-stateful.io/engine",
+    "meta.helm.sh/release-name",
+];
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -58,6 +67,11 @@ impl ObjectMeta {
     pub(super) fn into_annotated(mut self) -> model::Meta {
         let mut annotations = std::mem::take(&mut self.annotations);
         annotations.remove(LAST_APPLIED);
+        for key in WITH_NAMES {
+            if let Some(value) = annotations.get_mut(key) {
+                *value = name_or_quote(value.as_str());
+            }
+        }
         model::Meta {
             annotations,
             ..self.into()
@@ -69,7 +83,7 @@ impl From<ObjectMeta> for model::Meta {
     fn from(raw: ObjectMeta) -> Self {
         Self {
             namespace: raw.namespace.into(),
-            name: raw.name,
+            name: name_or_quote(raw.name),
             uid: raw.uid.into(),
             created: raw.creation_timestamp.and_then(Time::timestamp),
             deleting: raw.deletion_timestamp.and_then(Time::timestamp),
@@ -84,9 +98,9 @@ impl From<ObjectMeta> for model::Meta {
 impl From<OwnerReference> for model::OwnerReference {
     fn from(raw: OwnerReference) -> Self {
         Self {
-            api_version: raw.api_version,
-            kind: raw.kind,
-            name: raw.name,
+            api_version: name_or_quote(raw.api_version),
+            kind: name_or_quote(raw.kind),
+            name: name_or_quote(raw.name),
             uid: raw.uid.into(),
             controller: raw.controller,
         }
@@ -126,9 +140,9 @@ impl From<LabelSelector> for model::Selector {
 impl From<Requirement> for model::Requirement {
     fn from(raw: Requirement) -> Self {
         Self {
-            key: raw.key,
+            key: name_or_quote(raw.key),
             operator: raw.operator,
-            values: convert_all(raw.values),
+            values: exact(raw.values.into_iter().map(name_or_quote)),
         }
     }
 }
@@ -163,10 +177,10 @@ impl Condition {
 impl From<Condition> for model::Condition {
     fn from(raw: Condition) -> Self {
         Self {
-            kind: raw.kind,
-            status: raw.status,
-            reason: raw.reason,
-            message: raw.message,
+            kind: name_or_quote(raw.kind),
+            status: name_or_quote(raw.status),
+            reason: name_or_quote(raw.reason),
+            message: raw.message.into(),
             since: raw.last_transition_time.and_then(Time::timestamp),
         }
     }

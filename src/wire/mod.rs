@@ -6,6 +6,7 @@
 //! k8s.io/api and k8s.io/apimachinery; they never change within an API version.
 
 mod attachment;
+mod json;
 mod meta;
 mod network_policy;
 mod pod;
@@ -23,8 +24,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::model::{Gap, Resource, Snapshot};
+use crate::phrase::Quote;
 
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
+pub(crate) use json::{JsonPosition, without_deep_values};
 pub(crate) use network_policy::NetworkPolicy;
 pub(crate) use pod::Pod;
 pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
@@ -81,8 +84,8 @@ pub(crate) enum Malformed {
     #[error("the response is incomplete or damaged: {0}")]
     Protobuf(#[from] prost::DecodeError),
     /// A field has a different type than in the Kubernetes API.
-    #[error("{0}")]
-    Field(String),
+    #[error("{}", .0.unmarked())]
+    Field(Quote),
 }
 
 /// The first bytes of every protobuf response of an API server.
@@ -121,8 +124,33 @@ pub(crate) struct Status {
     pub(crate) message: String,
     #[prost(string, tag = "4")]
     pub(crate) reason: String,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) details: Option<StatusDetails>,
     #[prost(int32, tag = "6")]
     pub(crate) code: i32,
+}
+
+#[derive(Clone, PartialEq, Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct StatusDetails {
+    #[prost(message, repeated, tag = "4")]
+    causes: Vec<StatusCause>,
+}
+
+#[derive(Clone, PartialEq, Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct StatusCause {
+    #[prost(string, tag = "1")]
+    reason: String,
+}
+
+impl Status {
+    pub(crate) fn has_cause(&self, reason: &str) -> bool {
+        self.details
+            .iter()
+            .flat_map(|details| &details.causes)
+            .any(|cause| cause.reason == reason)
+    }
 }
 
 fn unwrap_envelope(mut body: Bytes) -> Result<Bytes, Malformed> {
@@ -192,7 +220,7 @@ pub(crate) fn read_json<T: Object>(
 ) -> Result<(), Malformed> {
     drop_nulls(&mut object);
     store(
-        T::deserialize(object).map_err(|error| Malformed::Field(error.to_string())),
+        T::deserialize(object).map_err(|error| Malformed::Field(error.to_string().into())),
         snapshot,
     )
 }

@@ -9,6 +9,7 @@ use super::scalar::{Quantity, Time, amounts};
 use super::scheduling::{Affinity, Toleration, scheduling_rules};
 use super::{Ignored, Object, convert_all, exact};
 use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
+use crate::phrase::name_or_quote;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -271,8 +272,8 @@ impl From<Pod> for model::Pod {
         Self {
             node: super::non_empty(spec.node_name).map(Into::into),
             phase: status.phase,
-            reason: status.reason,
-            message: status.message,
+            reason: name_or_quote(status.reason),
+            message: status.message.into(),
             conditions: exact(
                 status
                     .conditions
@@ -304,16 +305,16 @@ impl PodSpec {
 
 fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
     Some((
-        volume.name,
-        volume.source?.persistent_volume_claim?.claim_name.into(),
+        name_or_quote(volume.name),
+        name_or_quote(volume.source?.persistent_volume_claim?.claim_name).into(),
     ))
 }
 
 fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
     let ended = |terminated: Terminated| model::End {
         exit_code: terminated.exit_code,
-        reason: terminated.reason,
-        message: terminated.message,
+        reason: name_or_quote(terminated.reason),
+        message: terminated.message.into(),
         at: terminated.finished_at.and_then(Time::timestamp),
     };
     let now = match raw.state.unwrap_or_default() {
@@ -331,13 +332,13 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
             waiting: Some(waiting),
             ..
         } => Phase::Waiting {
-            reason: waiting.reason,
-            message: waiting.message,
+            reason: name_or_quote(waiting.reason),
+            message: waiting.message.into(),
         },
         State { .. } => Phase::Unknown,
     };
     model::ContainerState {
-        name: raw.name.into(),
+        name: name_or_quote(raw.name).into(),
         init,
         ready: raw.ready,
         is_starting: raw.started == Some(false),
@@ -406,8 +407,8 @@ impl From<Container> for model::ContainerSpec {
                 .as_ref()
                 .map(|all| amounts(&all.limits))
                 .unwrap_or_default(),
-            name: raw.name.into(),
-            image: raw.image,
+            name: name_or_quote(raw.name).into(),
+            image: name_or_quote(raw.image),
             ports: raw
                 .ports
                 .iter()
@@ -427,13 +428,13 @@ impl From<Container> for model::ContainerSpec {
 
 impl From<EnvName> for String {
     fn from(raw: EnvName) -> Self {
-        raw.name
+        name_or_quote(raw.name)
     }
 }
 
 impl From<Mount> for (String, String) {
     fn from(raw: Mount) -> Self {
-        (raw.name, raw.path)
+        (name_or_quote(raw.name), raw.path)
     }
 }
 
@@ -470,7 +471,7 @@ fn writable_mounts(init: &InitContainer) -> impl Iterator<Item = (model::Contain
         .volume_mounts
         .iter()
         .filter(|mount| !mount.read_only && init.restart_policy != "Always");
-    writable.map(|mount| (init.name.as_str().into(), mount.name.clone()))
+    writable.map(|mount| (name_or_quote(&init.name).into(), name_or_quote(&mount.name)))
 }
 
 fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {
@@ -484,7 +485,7 @@ fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {
         VolumeSource { .. } => return None,
     };
     Some(EphemeralVolume {
-        name: volume.name,
+        name: name_or_quote(volume.name),
         kind,
     })
 }

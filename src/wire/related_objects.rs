@@ -8,6 +8,7 @@ use super::meta::{Condition, LabelSelector, ObjectMeta, ObjectReference};
 use super::scalar::{IntOrString, Quantity, Time, amounts};
 use super::{Object, non_empty};
 use crate::model::{self, AddressList, AddressListKind, Resource, Snapshot};
+use crate::phrase::name_or_quote;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -161,8 +162,8 @@ pub(crate) struct Autoscaler {
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AutoscalerStatus {
-    #[prost(uint32, tag = "4")]
-    desired_replicas: u32,
+    #[prost(int32, tag = "4")]
+    desired_replicas: i32,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -198,7 +199,8 @@ impl Object for Autoscaler {
             target_name: target.name,
             min_replicas: spec.min_replicas,
             max_replicas: spec.max_replicas,
-            desired_replicas: self.status.unwrap_or_default().desired_replicas,
+            desired_replicas: u32::try_from(self.status.unwrap_or_default().desired_replicas)
+                .unwrap_or_default(),
         });
     }
 }
@@ -232,7 +234,11 @@ impl Object for Service {
     const RESOURCE: Resource = Resource::Services;
 
     fn store(self, snapshot: &mut Snapshot) {
-        let spec = self.spec.unwrap_or_default();
+        let mut spec = self.spec.unwrap_or_default();
+        // Kubernetes accepts a selector for this type, and ignores it.
+        if spec.kind == "ExternalName" {
+            spec.selector.clear();
+        }
         snapshot.services.push(model::Service {
             // Some GitOps tools mark their objects only with an annotation.
             meta: self.metadata.unwrap_or_default().into_annotated(),
@@ -361,9 +367,9 @@ pub(crate) struct Event {
     #[prost(message, optional, tag = "7")]
     #[serde(alias = "deprecatedLastTimestamp")]
     last_timestamp: Option<Time>,
-    #[prost(uint32, tag = "8")]
+    #[prost(int32, tag = "8")]
     #[serde(alias = "deprecatedCount")]
-    count: u32,
+    count: i32,
     #[prost(string, tag = "9")]
     #[serde(rename = "type")]
     kind: String,
@@ -394,22 +400,19 @@ impl Object for Event {
         .into_iter()
         .flatten()
         .find_map(Time::timestamp);
+        // An Event may name an object of any namespace, but its author had rights only in its own.
+        let own = self.metadata.unwrap_or_default().namespace;
+        let namespace = non_empty(own).unwrap_or(object.namespace);
         snapshot.events.push(model::Event {
-            namespace: non_empty(object.namespace)
-                .unwrap_or_else(|| {
-                    self.metadata
-                        .map(|metadata| metadata.namespace)
-                        .unwrap_or_default()
-                })
-                .into(),
+            namespace: namespace.into(),
             kind: object.kind,
             name: object.name,
             uid: object.uid.into(),
             severity: self.kind,
-            reason: self.reason,
-            message: self.message,
+            reason: name_or_quote(self.reason),
+            message: self.message.into(),
             last_seen,
-            count: self.count,
+            count: u32::try_from(self.count).unwrap_or_default(),
         });
     }
 }

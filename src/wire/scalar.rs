@@ -28,9 +28,20 @@ impl Time {
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let at: Timestamp = text.parse().map_err(|_| {
-            D::Error::invalid_value(Unexpected::Str(&text), &"a time as in RFC 3339")
-        })?;
+        let Ok(at) = text.parse::<Timestamp>() else {
+            // The API server stores times beyond the range of `Timestamp`. As in protobuf, such a
+            // time is unknown; an error would make the list incomplete for all namespaces.
+            if text.contains('T') && text.ends_with('Z') {
+                return Ok(Self {
+                    seconds: i64::MAX,
+                    nanos: 0,
+                });
+            }
+            return Err(D::Error::invalid_value(
+                Unexpected::Str(&text),
+                &"a time as in RFC 3339",
+            ));
+        };
         Ok(Self {
             seconds: at.as_second(),
             nanos: at.subsec_nanosecond(),

@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::Object;
 use crate::model::is_other_program;
+use crate::phrase::{Quote, mask};
 
 /// The annotations whose values are read.
 const ANNOTATIONS: &[&str] = &[
@@ -98,18 +99,22 @@ fn remove_free_text(value: &mut Value, parent: &str) {
         Value::Array(items) => items
             .iter_mut()
             .for_each(|item| remove_free_text(item, parent)),
-        Value::String(text) if parent == "message" => *text = without_values(text),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        Value::String(text) if parent == "message" => {
+            *text = without_values(Quote::new(text).unmarked());
+        }
+        Value::String(text) => *text = mask(text),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
 fn keep_known_annotations(annotations: &mut Map<String, Value>) {
     annotations.retain(|key, _| ANNOTATIONS.contains(&key.as_str()) || key.starts_with(HOOKS));
-    for (_, command) in annotations
-        .iter_mut()
-        .filter(|(key, _)| key.starts_with(HOOKS))
-    {
-        *command = json!([REMOVED]).to_string().into();
+    for (key, value) in annotations {
+        if key.starts_with(HOOKS) {
+            *value = json!([REMOVED]).to_string().into();
+        } else if let Value::String(text) = value {
+            *text = mask(text);
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
 use super::scalar::{Quantity, Time};
 use super::{Ignored, Object, convert_all, non_empty};
 use crate::model::{self, ResizeStatus, Resource, Snapshot};
+use crate::phrase::name_or_quote;
 
 const STORAGE: &str = "storage";
 
@@ -121,10 +122,10 @@ impl From<Claim> for model::Claim {
             is_exchanged: data_since.is_some(),
             resize_status: status.resize_status(requested_bytes),
             phase: status.phase,
-            class: spec.storage_class_name,
+            class: spec.storage_class_name.map(name_or_quote),
             access_modes: convert_all(spec.access_modes),
             volume_mode: spec.volume_mode,
-            volume: non_empty(spec.volume_name).map(Into::into),
+            volume: non_empty(name_or_quote(spec.volume_name)).map(Into::into),
             requested_bytes,
             capacity_bytes: storage_bytes(&status.capacity),
             conditions: convert_all(status.conditions),
@@ -136,8 +137,8 @@ impl From<Claim> for model::ClaimTemplate {
     fn from(raw: Claim) -> Self {
         let spec = raw.spec.unwrap_or_default();
         Self {
-            name: raw.metadata.unwrap_or_default().name,
-            class: spec.storage_class_name,
+            name: name_or_quote(raw.metadata.unwrap_or_default().name),
+            class: spec.storage_class_name.map(name_or_quote),
             size_bytes: spec
                 .resources
                 .and_then(|resources| storage_bytes(&resources.requests)),
@@ -306,7 +307,7 @@ impl From<Volume> for model::Volume {
             meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
             phase_since: status.last_phase_transition_time.and_then(Time::timestamp),
-            message: status.message,
+            message: status.message.into(),
             keeper: spec
                 .claim_ref
                 .as_ref()

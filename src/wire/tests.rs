@@ -259,7 +259,7 @@ fn volume_attachments_are_the_same_in_protobuf_and_json() {
         node: "node-3".into(),
         volume: Some("pv-2".into()),
         attached: true,
-        problem: Some("busy".to_owned()),
+        problem: Some("busy".into()),
     };
     assert_eq!(snapshot.attachments, [expected]);
     assert_eq!(snapshot.attachments, from_json.attachments);

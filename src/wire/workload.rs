@@ -8,6 +8,7 @@ use super::scalar::IntOrString;
 use super::storage::Claim;
 use super::{Object, non_empty};
 use crate::model::{self, ClaimPolicy, PodManagement, Resource, Snapshot, UpdateStrategy};
+use crate::phrase::name_or_quote;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -139,7 +140,7 @@ impl From<StatefulSet> for model::Workload {
             replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
             first_ordinal: count(spec.ordinals.unwrap_or_default().start),
             selector: spec.selector.map(Into::into).unwrap_or_default(),
-            service: spec.service_name,
+            service: name_or_quote(spec.service_name),
             pod_management: match spec.pod_management_policy.as_str() {
                 "Parallel" => PodManagement::Parallel,
                 _ => PodManagement::OrderedReady,

@@ -106,3 +106,35 @@ fn unreadable_journals_in_the_cluster_are_a_warning_with_local_journals_and_othe
     hint: or keep the journal only on this machine: --journal local
     ");
 }
+
+/// The journals of the namespace `other` cannot be listed, and `shop` has an unfinished run.
+fn two_namespaces(request: &Request) -> Reply {
+    if request.path.starts_with(MAPS) {
+        let open = map("db", "20260101-000002-000").replace("finished", "opened");
+        return Reply::json(format!(r#"{{"kind":"ConfigMapList","items":[{open}]}}"#));
+    }
+    if !request.path.contains("/statefulsets") {
+        return only_statefulsets(request);
+    }
+    let sets = [("other", "app"), ("shop", "db")].map(|(namespace, name)| {
+        serde_json::json!({
+            "metadata": {"name": name, "namespace": namespace, "uid": format!("u-{name}")},
+        })
+    });
+    Reply::json(serde_json::json!({"kind": "StatefulSetList", "items": sets}).to_string())
+}
+
+#[test]
+fn journals_that_cannot_be_listed_hide_no_run_of_another_namespace() {
+    let server = Server::start(two_namespaces);
+    let home = Home::at(&server.url());
+    let history = home.run(&["history", "-A"]).screen();
+    assert!(
+        history.contains("the runs in other are unknown"),
+        "{history}"
+    );
+    assert!(history.contains("running or interrupted"), "{history}");
+    let status = home.run(&["status", "-A", "-o", "json"]).screen();
+    assert!(status.contains("journals unknown"), "{status}");
+    assert!(status.contains("unfinished-run"), "{status}");
+}

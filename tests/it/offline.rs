@@ -217,7 +217,7 @@ fn files_that_expand_without_limit_are_refused() {
     assert_snapshot!(from(bomb), @"
     exit code 7
     --- stderr
-    error: dump has invalid YAML in line 6
+    error: dump has YAML with too many values, aliases or levels
     hint: create a valid file with `kubectl stateful report -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }

@@ -541,6 +541,24 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_fence_counts_once_it_has_begun_and_also_after_an_undo() {
+    let cluster = FakeCluster::default();
+    let command = Command::Failover(Selector);
+    prepare(&cluster, command, Act::Freeze).await;
+    let failover = plan(&cluster, command);
+    let until_promoted = first_steps(&failover, failover.point_of_no_return().unwrap() + 2);
+    assert_eq!(start(&cluster, &until_promoted).await, End::Done);
+
+    let mut run = stored_run(&cluster, &failover);
+    let by = failover.id.clone();
+    run.entries.last_mut().unwrap().event = JournalEvent::Undone { by };
+    assert_eq!(run.fenced_by_promotion()[0].as_str(), "db-0");
+
+    run.entries.truncate(1);
+    assert!(run.fenced_by_promotion().is_empty());
+}
+
 /// A member without a pod may start as soon as the fenced one has rejoined.
 #[tokio::test(start_paused = true)]
 async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_start() {
@@ -563,7 +581,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     snapshot.pods.retain(|pod| pod.meta.name != "db-1");
     let repair = |request: Promote| {
         let request = Promote {
-            last_fencing: Some(abandoned.clone()),
+            last_fencing: [("db-0".into(), abandoned.clone())].into(),
             abandoned: Some(abandoned.clone()),
             ..request
         };

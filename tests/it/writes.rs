@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::client::Body;
 use kubectl_stateful::cluster::Cluster;
 use kubectl_stateful::execute::{ExecutionTarget, LiveCluster, SendError};
-use kubectl_stateful::plan::{Effect, FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
+use kubectl_stateful::plan::{Effect, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, WorkloadRef};
 use serde_json::{Value, json};
 use tower_test::mock;
 
@@ -19,6 +19,7 @@ type RecordedRequest = (String, String, Value);
 fn plan() -> Plan {
     Plan {
         format: FORMAT,
+        origin: Origin::Own,
         id: RunId("one".to_owned()),
         made_at: Timestamp::UNIX_EPOCH,
         goal: Goal::ScaleDown { from: 3, to: 2 },
@@ -44,6 +45,7 @@ fn plan() -> Plan {
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
         left_down: Vec::new(),
+        may_create_pod: None,
         part_of: None,
         claims: Vec::new(),
         phases: Vec::new(),

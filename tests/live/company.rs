@@ -148,6 +148,8 @@ fn the_node_of_the_candidate_has_no_room(db: &Database) {
         r#"{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}"#,
     );
     db.kubectl("set resources statefulset/db -c postgres --requests=cpu=500m");
+    // An exchange is also refused while no pod runs the new template.
+    db.run("restart db-2");
     let cores: u32 = db
         .node_of(1)
         .field("{.status.allocatable.cpu}")
@@ -157,9 +159,7 @@ fn the_node_of_the_candidate_has_no_room(db: &Database) {
     neighbour["containers"][0]["resources"]["requests"]["cpu"] =
         json!(format!("{}m", cores * 1000 - 300));
     start_pod(db, "neighbour", &neighbour);
-    assert_refused_until(db, "cpu", || {
-        db.kubectl("set resources statefulset/db -c postgres --requests=cpu=50m");
-    });
+    assert_refused_until(db, "cpu", || db.kubectl("delete pod neighbour --now"));
 }
 
 #[test]
@@ -375,6 +375,44 @@ fn a_primary_gets_the_volumes_of_a_lower_ordinal() {
     db.kubectl("set selector service db-rw statefulset.kubernetes.io/pod-name=db-1");
     assert_eq!(db.assert_healthy("an exchange"), "db-1");
     volume_watch.assert_never_at_risk();
+}
+
+/// The controller creates no pod for db-1 while db-0 is not ready, or is held.
+#[test]
+fn a_primary_starts_although_a_lower_ordinal_is_ready_only_with_it() {
+    let query = "SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming' UNION SELECT 1 \
+                 WHERE NOT pg_is_in_recovery()";
+    let script = format!("psql -U postgres -Atc \"{query}\" | grep -q 1");
+    let exec = json!({"command": ["sh", "-c", script]});
+    let manifest = workload("postgres").replace(
+        "exec: *accepts\n          periodSeconds: 10",
+        &format!("exec: {exec}\n          periodSeconds: 1\n          failureThreshold: 1"),
+    );
+    let db = Database::install(POSTGRES, "ordered", |namespace| {
+        namespace.apply(&manifest);
+    });
+    db.run("promote db --to 1");
+    db.assert_healthy("a switchover");
+
+    // Without a Service of its own, the primary keeps its role.
+    db.kubectl("delete service db-rw");
+    proves(migrate_member(
+        &db.namespace,
+        "db-1",
+        &["--allow", "downtime"],
+    ));
+    assert_eq!(
+        db.namespace.field("pod/db-1", "{.metadata.generateName}"),
+        "",
+        "only the controller sets this field"
+    );
+
+    let own = volume_of(&db, 1);
+    db.kill_at("promote db --to 0", "give db-1 the volumes of db-0");
+    db.kubectl("delete pod db-1");
+    db.run("undo db --volume old");
+    db.kubectl("wait pod/db-1 --for=condition=Ready --timeout=240s");
+    assert_eq!(volume_of(&db, 1), own);
 }
 
 #[test]

@@ -118,6 +118,13 @@ fn a_primary_with_a_full_disk_is_replaced_and_rejoins_once_it_has_space() {
         namespace.name
     ));
     let _volume = ClusterObject::new("persistentvolume", &namespace.name);
+    // Without `volumeName`, the scheduler may choose another node before the PVC is bound.
+    namespace.apply(&format!(
+        "---\n{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: data-db-0}}, spec: \
+         {{accessModes: [ReadWriteOnce], storageClassName: local-path, volumeName: {}, resources: \
+         {{requests: {{storage: 1Gi}}}}}}}}",
+        namespace.name
+    ));
     start(&namespace);
     let writer = Writer::begin(&namespace, "db-2");
     node.sh("cat /dev/zero >/var/lib/small/filler 2>/dev/null || true");

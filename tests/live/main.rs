@@ -40,6 +40,7 @@ mod mysql_group;
 mod mysql_semi_sync;
 mod namespace_owner;
 mod nats;
+mod neighbour;
 mod out_of_service;
 mod patroni;
 mod patroni_failover;

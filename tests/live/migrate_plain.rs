@@ -247,17 +247,17 @@ fn a_sub_path_is_migrated_without_root_and_files_of_other_users_are_found_first(
 
     first.uncordon();
     namespace.changes(&["cleanup", "web-0", "--yes"]);
-    let back = [&migrate[..], &["--to", first.name.as_str()]].concat();
+    let to_first_node = [&migrate[..], &["--to", first.name.as_str()]].concat();
     let setting = "kubectl-stateful.io/take-ownership=true";
     as_other_user("echo two >/data/foreign; chmod 600 /data/foreign");
-    namespace.refuses(&back, &["/data/foreign", "unreadable", setting]);
+    namespace.refuses(&to_first_node, &["/data/foreign", "unreadable", setting]);
     assert_eq!(namespace.claims().len(), 1);
 
     as_other_user("chmod 644 /data/foreign");
     namespace
         .kubectl(&["annotate", "statefulset", "web", "--overwrite", setting])
         .ok();
-    namespace.changes(&back);
+    namespace.changes(&to_first_node);
     assert_eq!(
         node_of(&namespace.until_ready("web", 1), "web-0"),
         first.name

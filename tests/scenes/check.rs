@@ -272,9 +272,10 @@ fn a_migration_without_a_shell_asks_for_a_helper_image_before_its_plan() {
     });
     let refused = scene.run(&["migrate", "db-2", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("--helper-image busybox"), "{refused:?}");
-    scene
+    let shown = scene
         .run(&["migrate", "db-2", "--helper-image", "busybox", "--dry-run"])
         .expect_exit(0);
+    assert!(shown.contains("with the image busybox"), "{shown:?}");
 }
 
 #[test]

@@ -221,11 +221,15 @@ pub(crate) struct Cluster {
     pub(crate) used_bytes: u64,
     /// The limit of the `ResourceQuota` for pods.
     pub(crate) max_pods: usize,
+    /// The same for PVCs.
+    pub(crate) max_pvcs: usize,
     /// Whether the controllers of `scheduler.rs` run.
     pub(crate) has_scheduler: bool,
     /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise
     /// they depend on the ordinal.
     pub(crate) spreads_pods: bool,
+    /// Whether the EndpointSlice controller runs.
+    pub(crate) updates_endpoints: bool,
     pub(crate) kubernetes: Kubernetes,
     /// Changes every merge patch, as if the program had a defect.
     pub(crate) distort_patch: fn(&mut Value),
@@ -254,8 +258,10 @@ impl Cluster {
             namespace: namespace.to_owned(),
             used_bytes: 100 << 20,
             max_pods: usize::MAX,
+            max_pvcs: usize::MAX,
             has_scheduler: false,
             spreads_pods: false,
+            updates_endpoints: true,
             kubernetes: Kubernetes::V1_34,
             distort_patch: |_| (),
             pvc_races: usize::MAX,
@@ -343,6 +349,12 @@ impl Cluster {
                 format!("{} \"{name}\" already exists", kind.resource),
             ));
         }
+        if kind.resource == "persistentvolumeclaims"
+            && self.all(kind.resource).len() >= self.max_pvcs
+        {
+            let message = format!("{} \"{name}\" is forbidden: exceeded quota", kind.resource);
+            return Err(ApiError::new(403, "Forbidden", message));
+        }
         let (used, limit) = (self.all("pods").len(), self.max_pods);
         if kind.resource == "pods" && used >= limit {
             let quota = format!(
@@ -388,6 +400,12 @@ impl Cluster {
         if !has_finalizers(&object) {
             merge(&mut object, &json!({"metadata": {"finalizers": null}}));
         }
+        if before["spec"]["unschedulable"] == true
+            && object["spec"]["unschedulable"] != true
+            && let Some(fields) = object.pointer_mut("/metadata/managedFields/0/fieldsV1")
+        {
+            merge(fields, &json!({"f:spec": null}));
+        }
         if object == before {
             return Ok(object);
         }
@@ -405,6 +423,30 @@ impl Cluster {
             self.objects.insert(name.to_owned(), object.clone());
         }
         Ok(object)
+    }
+
+    /// Like [`Self::patch`], and records the manager of a new cordon.
+    pub(crate) fn patch_node(
+        &mut self,
+        name: &str,
+        patch: &Patch,
+        manager: Option<&str>,
+    ) -> Result<Value, ApiError> {
+        let is_cordoned = |node: &Value| node["spec"]["unschedulable"] == true;
+        if let Patch::Merge(changes) = patch
+            && is_cordoned(changes)
+            && !self.find(name).is_some_and(is_cordoned)
+        {
+            let mut fields = json!({"f:spec": {"f:unschedulable": {}}});
+            if changes["metadata"]["annotations"].is_object() {
+                fields["f:metadata"] = json!({"f:annotations": {}});
+            }
+            let mut recorded = changes.clone();
+            recorded["metadata"]["managedFields"] =
+                json!([{"manager": manager, "fieldsV1": fields}]);
+            return self.patch(name, &Patch::Merge(recorded));
+        }
+        self.patch(name, patch)
     }
 
     /// Whether a deleted object remains: until its finalizers are removed, and a pod until its

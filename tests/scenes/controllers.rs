@@ -301,6 +301,9 @@ impl Cluster {
     }
 
     fn reconcile_endpoints(&mut self, service: &Value) {
+        if !self.updates_endpoints {
+            return;
+        }
         let name = name_of(service);
         let endpoint = |pod: &Value| {
             let is_published = is_ready(pod) || service["spec"]["publishNotReadyAddresses"] == true;

@@ -107,7 +107,7 @@ fn a_server_that_is_down_or_rejects_its_password_is_a_warning() {
     });
     assert_eq!(
         messages(&scene, "warning"),
-        ["pod/db-1 has an unknown role: exit code 1: ERROR 1045 (28000): Access denied"]
+        ["pod/db-1 has an unknown role: exit code 1: \"ERROR 1045 (28000): Access denied\""]
     );
     let note =
         "no credentials for MySQL in container main: roles of db-0 and db-2 unknown".to_owned();

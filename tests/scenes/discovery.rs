@@ -5,18 +5,29 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::cluster::Kind;
+use super::request::ApiRequest;
 
 /// The kind of the response.
 pub(crate) const KIND: &str = "APIGroupDiscoveryList";
 
-/// The content type of the response.
-pub(crate) const CONTENT_TYPE: &str =
-    "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+const V2: &str = "apidiscovery.k8s.io/v2";
+
+/// The only version that kubectl accepts before 1.30. It has the same fields.
+const V2_BETA: &str = "apidiscovery.k8s.io/v2beta1";
+
+/// The content type of a response, by which kubectl recognises its version.
+pub(crate) fn content_type(response: &Value) -> &'static str {
+    if response["apiVersion"] == V2 {
+        "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+    } else {
+        "application/json;g=apidiscovery.k8s.io;v=v2beta1;as=APIGroupDiscoveryList"
+    }
+}
 
 /// Returns the kinds of the core group (`/api`) or of all other groups (`/apis`), or the version;
 /// `None` for another path.
-pub(crate) fn discover(path: &str) -> Option<Value> {
-    let is_core = match path {
+pub(crate) fn discover(request: &ApiRequest) -> Option<Value> {
+    let is_core = match request.path.as_str() {
         "/api" => true,
         "/apis" => false,
         // Some versions of kubectl compare it with their own.
@@ -38,9 +49,14 @@ pub(crate) fn discover(path: &str) -> Option<Value> {
         json!({"metadata": {"name": name}, "versions": [version]})
     };
     let items: Vec<Value> = groups.into_iter().map(group).collect();
+    let api_version = if request.accept.contains(";v=v2;") {
+        V2
+    } else {
+        V2_BETA
+    };
     Some(json!({
         "kind": KIND,
-        "apiVersion": "apidiscovery.k8s.io/v2",
+        "apiVersion": api_version,
         "metadata": {},
         "items": items,
     }))

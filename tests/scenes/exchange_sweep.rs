@@ -40,7 +40,7 @@ const ABANDON: &str = "undo db --abandon";
 
 const REACTIONS: [&str; 4] = ["resume db", "undo db", WAY_BACK, ABANDON];
 
-/// A user gives up after this many commands.
+/// The most commands that a user tries.
 const MAX_COMMANDS: usize = 3;
 
 /// A database whose clients use the name of db-0, so that a promotion is an exchange.
@@ -84,7 +84,7 @@ fn two_network_volumes() -> Scene {
     scene
 }
 
-fn state_of(scene: &Scene) -> Replication {
+pub(crate) fn state_of(scene: &Scene) -> Replication {
     scene.cluster(|cluster| cluster.replication.clone().unwrap())
 }
 
@@ -110,7 +110,7 @@ fn defects(scene: &Scene, accepted: Accepted) -> Vec<String> {
     let fenced = scene.cluster(|cluster| volumes_to_keep_fenced(cluster, &database));
     for member in [CANDIDATE, "db-2"] {
         let is_right = match database.servers.get(member) {
-            // A standby may have followed the primary to the data that was given up.
+            // A standby may have followed the primary to the data that was discarded.
             Some(server) if accepted == Accepted::OlderData => server.is_standby,
             Some(_) => database.is_streaming(member),
             None => member == CANDIDATE && !fenced.is_empty(),
@@ -140,8 +140,8 @@ fn primary_defect(database: &Replication, accepted: Accepted) -> Option<String> 
         return Some(format!("{PRIMARY} would restart as a standby"));
     }
     for (write, origin) in database.acknowledged.iter().enumerate() {
-        let is_given_up = accepted == Accepted::OlderData && *origin == CANDIDATE;
-        if !is_given_up && directory.writes.binary_search(&write).is_err() {
+        let is_discarded = accepted == Accepted::OlderData && *origin == CANDIDATE;
+        if !is_discarded && directory.writes.binary_search(&write).is_err() {
             return Some(format!("{PRIMARY} lacks the acknowledged write {write}"));
         }
     }
@@ -208,7 +208,7 @@ fn marks(object: &Value) -> Vec<&str> {
     keys
 }
 
-fn type_command(scene: &Scene, command: &str) -> Output {
+pub(crate) fn type_command(scene: &Scene, command: &str) -> Output {
     let mut words: Vec<&str> = command.split(' ').collect();
     words.retain(|word| *word != "--take-over");
     words.extend(["--yes", "--take-over", "--timeout=40s"]);
@@ -327,7 +327,7 @@ fn sweep(layout: fn() -> Scene) {
 
 /// Asserts that all is well, and that the primary runs on the volumes that `origin` had at first.
 #[track_caller]
-fn assert_serves_from(scene: &Scene, origin: &str, output: &Output) {
+pub(crate) fn assert_serves_from(scene: &Scene, origin: &str, output: &Output) {
     assert_eq!(
         defects(scene, Accepted::Nothing),
         [""; 0],

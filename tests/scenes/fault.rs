@@ -67,9 +67,18 @@ pub(crate) enum FaultResponse {
     Hang,
 }
 
+/// A state of the cluster, and what another user does once it is reached.
+pub(crate) type Interference = (fn(&Cluster) -> bool, fn(&mut Cluster));
+
 impl ServerState {
     /// Injects the planned fault if it is due at this request.
     pub(crate) fn inject_fault(&mut self, request: &ApiRequest) -> Option<FaultResponse> {
+        if let Some((_, act)) = self
+            .interference
+            .take_if(|(is_due, _)| is_due(&self.cluster))
+        {
+            act(&mut self.cluster);
+        }
         if let Some((_, kill)) = self
             .kill_when
             .as_ref()

@@ -13,7 +13,7 @@ use crate::report::{codes, finding};
 use crate::running::Output;
 use crate::scene::{Scene, steps_of};
 
-const ROLE: &str = "kubectl-stateful-operate-cluster";
+const ROLE: &str = "kubectl-stateful-operate-volumes";
 
 fn restrict(scene: &Scene) {
     for resource in [
@@ -137,7 +137,6 @@ fn commands_that_rebind_volumes_name_the_role() {
         "promote db --to 1",
         "migrate db-2",
         "rebuild db-2",
-        "drain node-3",
         "cleanup db",
     ] {
         let output = run(&scene, &format!("{line} --dry-run"));
@@ -146,6 +145,12 @@ fn commands_that_rebind_volumes_name_the_role() {
             "{line}: {output:?}"
         );
     }
+
+    let drain = run(&scene, "drain node-3 --dry-run").expect_exit(7);
+    assert!(
+        drain.contains("kubectl-stateful-operate-nodes") && !drain.contains(ROLE),
+        "{drain:?}"
+    );
 
     scene.exec(|_, call| postgres_answer(call, &[0]));
     let refused = run(&scene, "promote db --failover --dry-run").expect_exit(4);
@@ -166,7 +171,7 @@ fn status_announces_a_failover_that_would_be_refused() {
     let scene = with_undeclared_roles();
     run(&scene, "status db --check").expect_exit(0);
     let note = finding(&scene.status("db"), "failover-forbidden").to_string();
-    assert!(note.contains("kubectl-stateful-operate-cluster"), "{note}");
+    assert!(note.contains(ROLE), "{note}");
 
     // Without the exchange, the owner needs no further role.
     scene.patch(

@@ -73,6 +73,16 @@ impl Promoting {
     fn complete(&self) {
         self.is_promoted.store(true, SeqCst);
     }
+
+    /// Revokes the token, follows the advice of the program, and waits for the end of the pause.
+    fn log_in_on_request(&self) {
+        self.scene.revoke_token();
+        self.running
+            .wait_for_text("log in again in another terminal");
+        self.scene.renew_token("renewed");
+        self.complete();
+        self.running.wait_for_text(WRITES_WORK);
+    }
 }
 
 #[test]
@@ -172,9 +182,19 @@ fn an_absent_api_server_does_not_use_up_the_timeout_of_a_step() {
 #[test]
 fn a_rejected_token_is_loaded_again() {
     let failover = Promoting::start(Scene::start, &[]);
-    failover.scene.renew_token("renewed");
-    failover.complete();
-    failover.running.wait_for_text(WRITES_WORK);
+    failover.log_in_on_request();
+}
+
+#[test]
+fn the_progress_line_has_room_for_the_request_to_log_in_again() {
+    let failover = Promoting::start(Scene::start_on_terminal, &[]);
+    failover.log_in_on_request();
+
+    // The program would outlive its terminal and this test.
+    failover.running.signal("KILL");
+    failover.running.wait_until("an orderly end", |_| {
+        !failover.scene.names("events").is_empty()
+    });
 }
 
 #[test]

@@ -162,11 +162,6 @@ fn the_roles_to_apply_combine_the_documented_ones() {
     );
     generate_in(
         file,
-        "inspect-cluster",
-        &(&roles("status-cluster") - &usage),
-    );
-    generate_in(
-        file,
         "operate",
         &roles(
             "status change preflight journal scale-down promote restart resize snapshots failover \
@@ -179,7 +174,39 @@ fn the_roles_to_apply_combine_the_documented_ones() {
     );
     // For `cleanup`, which has no role of its own.
     cluster.insert(Permission::new("delete", "", "persistentvolumes", ""));
-    generate_in(file, "operate-cluster", &(&cluster - &usage));
+
+    let mut reads = &roles("status-cluster snapshots-cluster") - &usage;
+    reads.insert(Permission::new("get", "", "nodes", ""));
+    let on = |resources: &[&str]| {
+        let mut part = cluster.clone();
+        part.retain(|permission| resources.contains(&permission.resource.as_str()));
+        part
+    };
+    let mut granted = usage;
+    for (name, permissions) in [
+        ("inspect-all-pods", on(&["pods", "leases"])),
+        ("operate-nodes", &reads | &on(&["nodes"])),
+        ("operate-volumes", &reads | &on(&["persistentvolumes"])),
+        ("inspect-cluster", reads),
+    ] {
+        generate_in(file, name, &permissions);
+        granted.extend(permissions);
+    }
+    assert!(cluster.is_subset(&granted), "a permission is in no role");
+}
+
+#[test]
+fn the_first_recipe_stays_in_its_namespace_and_each_role_is_explained() {
+    let docs = std::fs::read_to_string(DOCS).unwrap();
+    let recipe = docs.split("```").nth(1).unwrap();
+    assert!(recipe.contains("create rolebinding"), "{recipe}");
+    assert!(!recipe.contains("clusterrolebinding"), "{recipe}");
+
+    let roles = include_str!("../../contrib/rbac.yaml");
+    for role in serde_saphyr::from_multiple::<Value>(roles).unwrap() {
+        let name = role["metadata"]["name"].as_str().unwrap();
+        assert!(docs.contains(&format!("\n| `{name}` |")), "{name}");
+    }
 }
 
 const SCALE_DOWN: [&str; 7] = [

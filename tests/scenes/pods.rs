@@ -145,7 +145,7 @@ fn unschedulable_pod_is_pending_with_the_message_of_the_scheduler() {
     let report = scene.status("q");
     let pending = finding(&report, "pod-pending")["message"].as_str().unwrap();
     assert!(
-        pending.ends_with("3 node(s) didn't match Pod's node affinity/selector"),
+        pending.ends_with("3 node(s) didn't match Pod's node affinity/selector\""),
         "{pending}"
     );
 }

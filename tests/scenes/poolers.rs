@@ -7,6 +7,7 @@ use crate::postgres::postgres;
 use crate::promotions::postgres_answer;
 use crate::report::{codes, finding};
 use crate::scene::Scene;
+use crate::tenant_secrets::add_pod;
 
 /// PostgreSQL beside a pod of an application, whose sidecar has this answer.
 fn with_sidecar(answer: String) -> Scene {
@@ -76,7 +77,7 @@ fn the_plan_says_why_a_pooler_is_not_paused() {
     assert_plan(
         &with_sidecar(refused.to_owned()),
         false,
-        "because its container has no psql: open transactions fail",
+        "because \"its container has no psql\": open transactions fail",
     );
 }
 
@@ -109,11 +110,13 @@ fn a_snapshot_keeps_the_pooler() {
 fn a_database_is_not_healthy_if_no_write_passes_pgpool() {
     let codes_with = |answer: fn() -> Option<crate::exec::Answer>| {
         let scene = postgres();
+        let labels = json!({"app": "pgpool", "release": "db"});
+        add_pod(&scene, "pool", "pgpool:4", "10.8.0.1", &labels);
         scene.add(
             "services",
             json!({
                 "metadata": {"name": "db-pgpool"},
-                "spec": {"selector": {"app": "pgpool", "release": "db"}},
+                "spec": {"selector": labels},
             }),
         );
         scene.exec(move |_, call| {
@@ -160,5 +163,23 @@ fn a_fallback_without_clients_is_paused_unless_that_would_hold_those_of_another_
         &with_fallback("orders\torders\t5432\n"),
         false,
         "has other clients too",
+    );
+}
+
+#[test]
+fn the_database_name_of_a_client_neither_chooses_a_host_nor_blocks_a_switchover() {
+    let scene = with_sidecar(
+        "== databases\nname\thost\tport\n\
+         orders\tdb-rw\t5432\nx\tdb-0.evil\t5432\tdb-rw\t5432\n\
+         an evil name\tdb-rw\t5432\n\
+         other\telsewhere\t5432\n== pool_mode\n\
+         transaction\n== fallback\n\
+         name\thost\n*\tdb-rw\n"
+            .to_owned(),
+    );
+    let plan = scene.plan(&["promote", "db", "--to", "1"]).to_string();
+    assert!(
+        plan.contains("\"orders\"") && !plan.contains("evil"),
+        "{plan}"
     );
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use kubectl_stateful::model::{FENCE_FINALIZER, HOLD_FINALIZER};
+use kubectl_stateful::model::{FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER};
 use serde_json::{Value, json};
 
 use crate::disks::{MIGRATE, scheduled_scene};
@@ -253,13 +253,17 @@ fn cleanup_is_suggested_if_a_kept_volume_fills_the_quota() {
     let pvcs = || scene.names("persistentvolumeclaims").len();
     let limit = pvcs();
     limit_pvcs(&scene, limit);
-    let back = MIGRATE.map(|word| if word == "node-4" { "node-1" } else { word });
-    assert_refused(&scene, &back, &["kubectl stateful cleanup db -n shop"]);
+    let to_old_node = MIGRATE.map(|word| if word == "node-4" { "node-1" } else { word });
+    assert_refused(
+        &scene,
+        &to_old_node,
+        &["kubectl stateful cleanup db -n shop"],
+    );
 
     scene.run(&["cleanup", "db", "--yes"]).expect_exit(0);
     let used = json!({"persistentvolumeclaims": pvcs().to_string()});
     scene.patch("resourcequotas/team", json!({"status": {"used": used}}));
-    dry_run(&scene, &back).expect_exit(0);
+    dry_run(&scene, &to_old_node).expect_exit(0);
 }
 
 #[test]
@@ -340,6 +344,43 @@ fn a_leftover_hold_must_be_cleaned_up_first() {
     let scene = expandable("online");
     set_finalizer(&scene, "pods/q-2", FENCE_FINALIZER);
     assert_refused(&scene, &resize, &["pod/q-2 is fenced"]);
+
+    set_finalizer(&scene, "pods/q-2", HOLD_FINALIZER);
+    scene.patch(
+        "pods/q-2",
+        json!({"metadata": {"labels": {FENCE_LABEL: "true"}}}),
+    );
+    assert_refused(&scene, &resize, &["pod/q-2 is fenced"]);
+}
+
+#[test]
+fn only_a_reader_of_this_database_may_stay_on_a_pvc_that_is_replaced() {
+    for (is_owned, is_read_only) in [(true, true), (true, false), (false, true)] {
+        let scene = one_local_volume();
+        let mut metadata = json!({"name": "copy-source", "labels": {HELPER_LABEL: "earlier"}});
+        if is_owned {
+            let uid = scene.object("statefulsets/db")["metadata"]["uid"].clone();
+            let owner =
+                json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": uid});
+            metadata["ownerReferences"] = json!([owner]);
+        }
+        let mount = json!({"name": "data", "mountPath": "/data", "readOnly": is_read_only});
+        let spec = json!({
+            "nodeName": "node-1",
+            "containers": [{"name": "copy", "volumeMounts": [mount]}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}],
+        });
+        scene.add(
+            "pods",
+            json!({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}}),
+        );
+
+        if is_owned && is_read_only {
+            dry_run(&scene, &EXCHANGE).expect_exit(0);
+        } else {
+            assert_refused(&scene, &EXCHANGE, &["kubectl delete pod copy-source"]);
+        }
+    }
 }
 
 #[test]

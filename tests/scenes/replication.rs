@@ -210,7 +210,7 @@ impl Replication {
         }
     }
 
-    fn answer(&mut self, call: &Call) -> Option<Answer> {
+    pub(crate) fn answer(&mut self, call: &Call) -> Option<Answer> {
         if call.argv[0] == "du" {
             return prints("40960\t/data");
         }

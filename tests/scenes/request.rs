@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use hyper::{Method, header::CONTENT_TYPE, http::request::Parts};
+use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName};
+use hyper::{Method, http::request::Parts};
 use serde_json::Value;
 
 use super::cluster::{Kind, Patch, Selection};
@@ -14,24 +15,29 @@ pub(crate) struct ApiRequest {
     pub(crate) path: String,
     query: Vec<(String, String)>,
     content_type: String,
+    pub(crate) accept: String,
     /// The body; null if there is none.
     pub(crate) body: Value,
 }
 
 impl ApiRequest {
     pub(crate) fn new(parts: &Parts, body: &[u8]) -> Self {
-        let content_type = parts
-            .headers
-            .get(CONTENT_TYPE)
-            .and_then(|kind| kind.to_str().ok())
-            .unwrap_or_default();
+        let header = |name: HeaderName| {
+            parts
+                .headers
+                .get(name)
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+                .to_owned()
+        };
         Self {
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
             query: form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
                 .into_owned()
                 .collect(),
-            content_type: content_type.to_owned(),
+            content_type: header(CONTENT_TYPE),
+            accept: header(ACCEPT),
             body: serde_json::from_slice(body).unwrap_or_default(),
         }
     }

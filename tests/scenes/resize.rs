@@ -376,7 +376,7 @@ fn each_refusal_names_the_way_out() {
                 json!({"metadata": {"name": "disks"}, "status": quota}),
             );
         },
-        "need 30Gi more",
+        "requests.storage 60Gi (limit 59Gi)",
     );
     refuses(
         &|scene| change_image(scene, "q", "busybox:1.38", "two"),

@@ -286,6 +286,62 @@ fn data_on_a_pvc_of_all_members_is_not_exchanged() {
 }
 
 #[test]
+fn a_shared_pvc_whose_path_only_begins_like_the_data_directory_is_no_obstacle() {
+    let scene = without_write_service(postgres());
+    let mut spec = scene.object("statefulsets/db")["spec"]["template"]["spec"].take();
+    spec["containers"][0]["volumeMounts"] = json!([
+        {"name": "data", "mountPath": "/database"},
+        {"name": "shared", "mountPath": "/data"},
+    ]);
+    spec["containers"][0]["env"] = json!([{"name": "PGDATA", "value": "/database/pgdata"}]);
+    spec["volumes"] = json!([{"name": "shared", "persistentVolumeClaim": {"claimName": "shared"}}]);
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"template": {"spec": spec}}}),
+    );
+
+    let plan = scene
+        .run(&["promote", "db", "--to", "1", "--dry-run"])
+        .expect_exit(0);
+    assert!(plan.contains("by exchange of volumes"), "{plan:?}");
+}
+
+/// Gives the members of a StatefulSet further PVCs, which their servers do not mount.
+fn add_unmounted_volumes(scene: &Scene, set_name: &str, volumes: [&str; 2]) {
+    let path = format!("statefulsets/{set_name}");
+    let set = scene.object(&path);
+    let mut templates = set["spec"]["volumeClaimTemplates"]
+        .as_array()
+        .unwrap()
+        .clone();
+    for volume in volumes {
+        let mut template = templates[0].clone();
+        template["metadata"]["name"] = json!(volume);
+        for ordinal in 0..set["spec"]["replicas"].as_u64().unwrap() {
+            let pod = scene.object(&format!("pods/{set_name}-{ordinal}"));
+            let node = pod["spec"]["nodeName"].as_str().unwrap();
+            let claim = format!("{volume}-{set_name}-{ordinal}");
+            scene.cluster(|cluster| cluster.make_pvc(&set, &template, &claim, node));
+        }
+        templates.push(template);
+    }
+    scene.patch(&path, json!({"spec": {"volumeClaimTemplates": templates}}));
+}
+
+#[test]
+fn two_unmounted_volumes_never_get_the_same_pv() {
+    let plan = |of_candidate| {
+        let scene = without_write_service(two_sets());
+        add_unmounted_volumes(&scene, "db", ["dumps", "logs"]);
+        add_unmounted_volumes(&scene, "db-read", of_candidate);
+        scene.run(&["promote", "db", "--to", "db-read-1", "--dry-run"])
+    };
+    plan(["logs", "dumps"]).expect_exit(0);
+    let refused = plan(["cache", "spool"]).expect_exit(4);
+    assert!(refused.contains("at different places"), "{refused:?}");
+}
+
+#[test]
 fn the_suggested_size_makes_the_volume_of_a_candidate_large_enough() {
     let scene = without_write_service(postgres());
     let mut templates = scene.object("statefulsets/db")["spec"]["volumeClaimTemplates"].take();

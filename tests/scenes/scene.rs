@@ -49,6 +49,7 @@ impl Scene {
             unexpected: Vec::new(),
             fault: None,
             kill_when: None,
+            interference: None,
             is_frozen: false,
             token: None,
         }));
@@ -252,6 +253,11 @@ impl Scene {
         self.state().token = Some(token.to_owned());
     }
 
+    /// Makes the API server reject the credentials in the kubeconfig.
+    pub(crate) fn revoke_token(&self) {
+        self.state().token = Some("not-issued".to_owned());
+    }
+
     /// Stops the API server until `during` returns.
     pub(crate) fn outage(&self, during: impl FnOnce()) {
         let mut server = self.server.lock().unwrap();
@@ -292,6 +298,11 @@ impl Scene {
         });
         let output = self.finish(self.program(args), &killed);
         (output, self.state().fault.take().is_none())
+    }
+
+    /// Changes the cluster right after the request that brings it into a state.
+    pub(crate) fn interfere_when(&self, is_due: fn(&Cluster) -> bool, act: fn(&mut Cluster)) {
+        self.state().interference = Some((is_due, act));
     }
 
     /// Kills the program right after the request that brings the cluster into a state.

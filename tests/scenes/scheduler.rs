@@ -4,7 +4,8 @@
 //! - The scheduler observes readiness, cordons, taints, the nodes of volumes and terminating PVCs.
 //!   A node fits one pod that requests CPU.
 //! - A PVC without a PV gets an available static one, else an empty one on the node of its pod.
-//! - Pods start at once, unless their node is off, or a PVC is terminating or not bound.
+//! - Pods start at once, unless their node is off, a PVC is terminating or not bound, or the scene
+//!   has made a container wait.
 
 use serde_json::{Value, json};
 
@@ -147,6 +148,7 @@ impl Cluster {
             .is_some_and(|phase| phase != "Pending")
             || self.is_off(node)
             || !can_mount
+            || pod["status"]["containerStatuses"][0]["state"]["waiting"].is_object()
         {
             return;
         }

@@ -11,6 +11,7 @@ use crate::postgres::postgres;
 use crate::recorded;
 use crate::scene::Scene;
 use crate::scene::steps_of;
+use crate::tenant_secrets::add_foreign_address;
 
 const ID: &str = "20260101-000000-000";
 
@@ -123,7 +124,7 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
         },
     });
     for (effect, why) in [
-        (shell, "missing field `operation`"),
+        (shell, "missing field 'operation'"),
         (
             command(&member, "sh", &["-c", "id"]),
             "there is no operation \"sh\"",
@@ -219,6 +220,38 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
 }
 
 #[test]
+fn a_forged_journal_sends_no_password_to_a_name_that_another_service_answers() {
+    let original = with_neighbour();
+    let member = object_ref(&original, "pods/db-1");
+    let spec = json!({"type": "ExternalName", "externalName": "far", "selector": {"app": "db"}});
+    original.add(
+        "services",
+        json!({"metadata": {"name": "alias"}, "spec": spec}),
+    );
+    let with_host = |host: &str| {
+        let scene = original.copy();
+        forge(
+            &scene,
+            &command(&member, "postgres.verify-write", &[host, "5432"]),
+            |_| (),
+        );
+        scene
+    };
+
+    for host in ["db-0.db", "db-9.db.shop.svc", "db-rw", "db-rw.shop.svc"] {
+        with_host(host)
+            .run(&["resume", "db", "--dry-run"])
+            .expect_exit(0);
+    }
+    for host in ["db-0", "db-9", "db-9.db", "db-0.shop.svc", "alias"] {
+        assert_not_resumed(&with_host(host), &format!("the address {host}"));
+    }
+    let redirected = with_host("db-rw");
+    add_foreign_address(&redirected, "db-rw");
+    assert_not_resumed(&redirected, "the address db-rw");
+}
+
+#[test]
 fn a_secret_is_not_sent_to_a_helper_pod_that_another_step_has_started() {
     const HELPER: &str = "kubectl-stateful-db-1";
     let scene = with_neighbour();
@@ -235,11 +268,11 @@ fn a_secret_is_not_sent_to_a_helper_pod_that_another_step_has_started() {
             "node": "node-2",
             "container": "postgres",
             "description": "",
-            "operation": {"name": "postgres.rejoin", "arguments": ["/data", "db-0", "5432", ""]},
+            "operation": {"name": "postgres.rejoin", "arguments": ["/data", "db-0.db", "5432", ""]},
             "input": command(
                 &object_ref(&scene, "pods/db-0"),
                 "postgres.conninfo",
-                &["db-0", "5432", "db-1"],
+                &["db-0.db", "5432", "db-1"],
             )["command"],
         },
     });
@@ -313,7 +346,7 @@ fn a_run_of_another_machine_shows_its_operations_and_needs_its_id() {
     );
     let shown = scene.run(&["resume", "db", "--dry-run"]).expect_exit(0);
     assert!(
-        shown.contains("runs postgres.stop() in db-0")
+        shown.contains("run postgres.stop() in db-0")
             && shown.contains("not recorded on this machine"),
         "{shown:?}"
     );
@@ -362,6 +395,16 @@ fn a_repair_takes_no_check_or_undo_from_a_forged_journal() {
         repair.contains("\"label\"") && !repair.contains("evil"),
         "{repair}"
     );
+
+    let unattended = ["promote", "db", "--to", "0", "--yes", "--timeout=3s"];
+    let refused = scene.run(&unattended).expect_exit(4);
+    assert!(
+        refused.contains(&format!("pass --run {ID}")) && scene.changes().is_empty(),
+        "{refused:?}"
+    );
+    scene.exec(|_, call| crate::promotions::postgres_answer(call, &[]));
+    let named = scene.run(&[&unattended[..], &["--run", ID]].concat());
+    assert!(named.contains("label db-0 role=primary: "), "{named:?}");
 }
 
 #[test]
@@ -381,7 +424,7 @@ fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
     ] {
         let output = scene
             .run(args)
-            .expect_exit(if args[0] == "resume" { 5 } else { 0 });
+            .expect_exit(if args.contains(&"--run") { 4 } else { 0 });
         let printed = output.stdout + &output.stderr;
         assert!(
             printed.contains("evil")

@@ -22,7 +22,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use super::cluster::{ApiError, Cluster};
 use super::discovery;
 use super::exec::{Answer, Call, PROTOCOL, prints, respond, restore_command, unreachable};
-use super::fault::{FaultResponse, KillCondition, PlannedFault};
+use super::fault::{FaultResponse, Interference, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
 
 type Exec = Box<dyn FnMut(&mut Cluster, &Call) -> Option<Answer> + Send>;
@@ -43,6 +43,7 @@ pub(crate) struct ServerState {
     pub(crate) unexpected: Vec<String>,
     pub(crate) fault: Option<PlannedFault>,
     pub(crate) kill_when: Option<KillCondition>,
+    pub(crate) interference: Option<Interference>,
     /// Whether requests wait.
     pub(crate) is_frozen: bool,
     /// The only token that is accepted, if one is required.
@@ -215,7 +216,7 @@ fn reply(Reply(code, body): &Reply) -> Response<Full<Bytes>> {
     let (content_type, text) = if let Some(text) = body.as_str() {
         ("text/plain", text.to_owned())
     } else if body["kind"] == discovery::KIND {
-        (discovery::CONTENT_TYPE, body.to_string())
+        (discovery::content_type(body), body.to_string())
     } else {
         ("application/json", body.to_string())
     };
@@ -253,8 +254,8 @@ impl ServerState {
             path if path.contains("/namespaces/empty/") => {
                 return Some(Ok(json!({"metadata": {}, "items": []})));
             }
-            path => {
-                if let Some(kinds) = discovery::discover(path) {
+            _ => {
+                if let Some(kinds) = discovery::discover(request) {
                     return Some(Ok(kinds));
                 }
             }
@@ -372,6 +373,9 @@ fn serve_object(
     let grace = |options: &Value| options["gracePeriodSeconds"].as_i64().unwrap_or(30);
     Some(match (&request.method, target.subresource.as_str()) {
         (&Method::GET, "" | "exec") => get_object(cluster, &path).cloned(),
+        (&Method::PATCH, "") if resource == "nodes" => {
+            cluster.patch_node(&path, &request.patch()?, request.parameter("fieldManager"))
+        }
         (&Method::PATCH, "" | "resize") => cluster.patch(&path, &request.patch()?),
         (&Method::DELETE, "")
             if resource == "persistentvolumeclaims"

@@ -675,3 +675,25 @@ fn standbys_that_have_lost_their_new_primary_are_on_its_timeline() {
     }
     assert_eq!(set.timelines(), [Some(2), None, Some(2)]);
 }
+
+#[test]
+fn a_client_cannot_hide_its_session_behind_a_name() {
+    let set = StatefulSet::start(&POSTGRES);
+    sql(&set, 0, "CREATE ROLE app LOGIN PASSWORD 'app'");
+    set.pods[1].sh(r#"hide() {
+          PGAPPNAME=$1 PGPASSWORD=$3 psql -h db-0 -U $2 postgres -c 'SELECT pg_sleep(300)' &
+        } </dev/null &>/dev/null
+        hide kubectl-stateful app app
+        hide 'Patroni heartbeat' app app
+        hide kubectl-stateful postgres "$POSTGRES_PASSWORD""#);
+    eventually("three sessions", || {
+        set.with_answers(|answers| {
+            let sessions = &answers.topology.members[0].sessions;
+            if sessions.value().is_some_and(|counted| counted.active == 3) {
+                Ok(())
+            } else {
+                Err(format!("{sessions:?}"))
+            }
+        })
+    });
+}

@@ -49,7 +49,7 @@ fn unlogged_tables_of_all_databases_are_named() {
     set.pods[0].sh("PGDATABASE=host=other psql -U postgres -c 'CREATE UNLOGGED TABLE cache ()'");
     assert_eq!(
         set.refusal("unlogged"),
-        r#"db-0 has unlogged tables: "host=other".public.cache"#
+        r#"db-0 has unlogged tables: "'host=other'.public.cache""#
     );
 }
 

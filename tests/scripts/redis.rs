@@ -2,11 +2,11 @@
 //! a replica.
 
 use kubectl_stateful::engine::{Promotion, Rejoin, SwitchoverDetails, SwitchoverPath};
-use kubectl_stateful::model::Outcome;
+use kubectl_stateful::model::{Outcome, RecipientKind, RecipientTable, Snapshot};
 use kubectl_stateful::plan::{Effect, Undo};
 
-use super::program::{argv, result};
-use super::set::{Fixture, StatefulSet};
+use super::program::{argv, result, stdout_of};
+use super::set::{Fixture, StatefulSet, eventually};
 
 const REDIS: Fixture = Fixture {
     engine: "redis",
@@ -243,7 +243,7 @@ fn no_replica_resyncs_from_a_new_master_that_has_restarted_with_an_old_snapshot(
     ] {
         assert_eq!(redis_cli(&set, ordinal, command), "OK");
     }
-    crate::set::eventually("the write", || {
+    eventually("the write", || {
         Some(redis_cli(&set, 1, "GET d"))
             .filter(|value| value != "4")
             .map_or(Ok(()), Err)
@@ -403,4 +403,73 @@ fn roles_are_saved_if_the_candidate_takes_over_after_the_command_has_ended() {
     );
     set.restart(1);
     set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
+}
+
+/// Connects to the master from the last pod, and stays connected after these commands.
+fn connect(set: &StatefulSet, commands: &str, listed_as: &str) {
+    set.pods[2].sh(&format!(
+        r"(exec 5<>/dev/tcp/redis-0/6379; printf '{commands}\n' >&5; sleep 300) <&- &>/dev/null &"
+    ));
+    eventually("the client", || {
+        let clients = redis_cli(set, 0, "CLIENT LIST");
+        if clients.contains(listed_as) {
+            Ok(())
+        } else {
+            Err(clients)
+        }
+    });
+}
+
+/// Probes the master, as if Kubernetes declared this pod as a sentinel.
+fn probe_with_sentinel_pod(set: &StatefulSet, ordinal: usize) -> String {
+    let mut sentinel = set.models[ordinal].clone();
+    "Running".clone_into(&mut sentinel.phase);
+    let namespace = Snapshot {
+        pods: vec![sentinel],
+        ..Snapshot::default()
+    };
+    let table = RecipientTable::new(RecipientKind::Sentinels, &namespace, |_| true);
+    let probes = set
+        .engine
+        .probes(&set.workload, &set.models[0], &"main".into());
+    stdout_of(set.pods[0].run(&table.add_to(&probes[0].argv), "")).unwrap()
+}
+
+#[test]
+fn a_sentinel_gets_the_password_only_after_its_own_login_and_in_a_sentinel_pod() {
+    let set = StatefulSet::start(&REDIS);
+    // This server records each login with another password than its own.
+    set.pods[2].sh(
+        "cd /tmp; redis-server --port 26379 --requirepass other --daemonize yes
+        until redis-cli -p 26379 PING; do sleep 0.1; done",
+    );
+    let has_password = || {
+        set.pods[2]
+            .sh("REDISCLI_AUTH=other redis-cli -p 26379 ACL LOG")
+            .contains("auth")
+    };
+
+    for name in ["sentinel-1-cmd", "sentinel-1-pubsub", "kubectl-stateful"] {
+        connect(&set, &format!(r"HELLO 2 SETNAME {name}\nSUBSCRIBE a"), name);
+    }
+    redis_cli(&set, 0, "ACL SETUSER app on nopass +@all -@admin");
+    connect(
+        &set,
+        "HELLO 2 AUTH app a SETNAME sentinel-2-cmd",
+        "user=app",
+    );
+    let output = probe_with_sentinel_pod(&set, 2);
+    assert!(
+        output.contains("== clients\n4\n== sentinels\n0\n"),
+        "{output}"
+    );
+    assert!(!has_password());
+
+    let login = r"AUTH a-password\nCLIENT SETNAME sentinel-3-pubsub\nSUBSCRIBE a";
+    connect(&set, login, " sub=1 ");
+    assert!(probe_with_sentinel_pod(&set, 1).contains("\nit gets no password"));
+    assert!(!has_password());
+
+    probe_with_sentinel_pod(&set, 2);
+    assert!(has_password());
 }

@@ -100,7 +100,7 @@ impl StatefulSet {
         let hosts: Vec<String> = (0..MEMBERS)
             .map(|ordinal| {
                 format!(
-                    "{} {} {}",
+                    "{0} {1} {1}.shop.svc {2}",
                     address(ordinal),
                     fixture.host(ordinal),
                     fixture.member(ordinal)
@@ -137,12 +137,14 @@ impl StatefulSet {
                 containers: containers.clone(),
                 ..PodModel::default()
             };
+            pod.meta.namespace = "shop".into();
             pod.meta.name = fixture.member(ordinal);
             pod.meta.uid = pod.meta.name.as_str().into();
             pod
         };
         let models = (0..MEMBERS).map(model).collect();
         let meta = Meta {
+            namespace: "shop".into(),
             name: fixture.name.to_owned(),
             ..Meta::default()
         };

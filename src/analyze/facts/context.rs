@@ -177,7 +177,10 @@ pub(crate) struct ClaimContext<'a> {
     pub(crate) template: Option<&'a ClaimTemplate>,
     pub(crate) name: ClaimName,
     pub(crate) claim: Option<&'a Claim>,
+    /// The PV that [belongs](Volume::belongs_to) to it.
     pub(crate) volume: Option<&'a Volume>,
+    /// The PV that it names, which may belong to another PVC. No command may change that PV.
+    pub(crate) named_volume: Option<&'a Volume>,
     pub(crate) reach: Reach<'a>,
     pub(crate) usage: Option<&'a VolumeUsage>,
 }
@@ -404,7 +407,10 @@ impl<'a> SetContext<'a> {
         pod: &PodName,
     ) -> ClaimContext<'a> {
         let claim = self.index.claim(self.namespace(), name.as_str());
-        let volume = claim.and_then(|claim| self.index.volume(claim.volume.as_ref()?.as_str()));
+        let named_volume =
+            claim.and_then(|claim| self.index.volume(claim.volume.as_ref()?.as_str()));
+        let volume =
+            named_volume.filter(|volume| claim.is_some_and(|claim| volume.belongs_to(claim)));
         let reach = volume.map_or(Reach::Unknown, |volume| self.index.nodes.reach(volume));
         let usage = self
             .index
@@ -414,6 +420,7 @@ impl<'a> SetContext<'a> {
             name,
             claim,
             volume,
+            named_volume,
             reach,
             usage,
         }

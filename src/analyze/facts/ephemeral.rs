@@ -3,6 +3,7 @@
 use super::context::{OrdinalContext, SetContext};
 use crate::engines;
 use crate::model::{ContainerSpec, EphemeralKind, Known, Recognised, Resource, Topology};
+use crate::phrase::name_or_quote;
 
 /// Images of databases, by the last part of their repository.
 const DATABASE_IMAGES: &[&str] = &[
@@ -161,6 +162,7 @@ pub(crate) fn misplaced_data(
             .mounts
             .iter()
             .find(|(volume, _)| is_claim(volume))?;
+        let mounted = name_or_quote(mounted);
 
         let is_measured = context.index.seconds_since(pod.meta.created) > Some(MEASURED_SECONDS)
             && !CACHE_IMAGES.contains(&container.image_base());
@@ -179,7 +181,7 @@ pub(crate) fn misplaced_data(
             let directory = member
                 .data_directory
                 .as_ref()
-                .map(|path| format!(" in {path}"))
+                .map(|path| format!(" in {}", name_or_quote(path)))
                 .unwrap_or_default();
             let used = crate::phrase::bytes(used);
             return Some(Some(format!(
@@ -204,6 +206,7 @@ pub(crate) fn misplaced_data(
             .max_by_key(|(_, path)| path.len())
             .map(|(volume, _)| is_claim(volume))
             .or(used.is_none().then_some(false))?;
+        let directory = name_or_quote(directory);
         Some(
             (!is_on_claim)
                 .then(|| format!("the data directory is {directory}, but the PVC is at {mounted}")),

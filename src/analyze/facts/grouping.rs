@@ -32,6 +32,9 @@ const SEPARATE_COMPONENTS: &[&str] = &["configsvr", "configsvr-arbiter", "mongos
 /// Name labels that a chart gives to the components of one database.
 const COMPONENT_NAMES: &[&str] = &["yb-master", "yb-tserver"];
 
+/// The characters around a host in an engine's name of a member.
+const HOST_SEPARATORS: [char; 7] = [' ', '@', ':', '(', ')', ',', '/'];
+
 /// A fact that joins all StatefulSets that have it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Evidence {
@@ -198,7 +201,8 @@ fn join(sets: &mut [Workload], positions: &[usize], evidence: &Evidence) {
         let others = sets
             .iter()
             .filter(|set| set.meta.namespace == sets[first].meta.namespace && !is_joined(set));
-        name.is_empty()
+        // An annotation or an owner reference can have any text, of any length.
+        !crate::model::is_name(name)
             || others
                 .flat_map(|set| [set.meta.name.as_str(), set.database_name()])
                 .any(|one| one == name)
@@ -256,7 +260,7 @@ fn add_service_names(snapshot: &mut Snapshot) {
             service.meta.namespace == set.meta.namespace
                 && !service.selector.is_empty()
                 && selects(&set)
-                && siblings().filter(selects).count() == 1
+                && siblings().filter(selects).take(2).count() == 1
         });
         names.insert(
             &set.meta.uid,
@@ -314,13 +318,19 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     // just be missing.
     let is_annotated = |set: &Workload| set.meta.annotations.contains_key(DATABASE_ANNOTATION);
     let mut links = HashSet::new();
-    for sets in snapshot.databases() {
+    let is_probed = |set: &&Workload| {
+        index
+            .members(set)
+            .into_iter()
+            .any(|pod| index.outputs(pod).next().is_some())
+    };
+    let mut probed = snapshot.databases();
+    probed.retain(|sets| sets.iter().any(is_probed));
+    let (examined, _) = snapshot.split_by_size(probed);
+    for sets in examined {
         let database = DatabaseContext::new(&index, &sets);
         let own = database.first().workload;
-        let is_probed = database
-            .pods()
-            .any(|pod| index.outputs(pod).next().is_some());
-        let Some(scope) = is_probed.then(|| scope_of(own)).flatten() else {
+        let Some(scope) = scope_of(own) else {
             continue;
         };
         let (_, topology) = members::read(&database, criteria);
@@ -345,10 +355,11 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
             let is_selected = |pod: &Pod| {
                 service.is_some_and(|service| selects_labels(service, &pod.meta.labels))
             };
-            if let [(set, _)] = pods
+            if let [(set, pod)] = pods
                 .iter()
                 .filter(|(_, pod)| pod.is_host(host) || is_selected(pod))
                 .collect::<Vec<_>>()[..]
+                && !is_impersonated(pod, host, &topology)
             {
                 links.insert([own.meta.uid.clone(), set.meta.uid.clone()]);
             }
@@ -357,6 +368,24 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     let mut links = Vec::from_iter(links);
     links.sort();
     links
+}
+
+/// Whether only followers at other addresses than that of the pod call themselves `host`.
+fn is_impersonated(pod: &Pod, host: &str, topology: &Topology) -> bool {
+    let members = &topology.members;
+    if members
+        .iter()
+        .any(|member| member.source.as_deref() == Some(host))
+    {
+        return false;
+    }
+    let addresses: Vec<&String> = members
+        .iter()
+        .flat_map(|member| &member.follower_addresses)
+        .filter(|(name, _)| name.split(HOST_SEPARATORS).any(|word| word == host))
+        .map(|(_, address)| address)
+        .collect();
+    !addresses.is_empty() && pod.ip.as_ref().is_none_or(|ip| !addresses.contains(&ip))
 }
 
 /// The words in the reports of the members that may be hosts outside their database. A standby
@@ -380,7 +409,7 @@ fn foreign_hosts<'t>(topology: &'t Topology, database: &DatabaseContext<'_>) -> 
         .iter()
         .chain(topology.members_without_pod.value().into_iter().flatten());
     let texts = sources.chain(&topology.upstream).chain(listed);
-    let words = texts.flat_map(|text| text.split([' ', '@', ':', '(', ')', ',', '/']));
+    let words = texts.flat_map(|text| text.split(HOST_SEPARATORS));
     words
         .filter(|word| !database.pods().any(|pod| pod.is_host(word)))
         .collect()

@@ -10,6 +10,7 @@ use crate::model::{
     NetworkPolicy, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot,
     StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
 };
+use crate::phrase::Quote;
 
 /// Namespace and name.
 type Name<'a> = (&'a str, &'a str);
@@ -228,6 +229,10 @@ impl<'a> Index<'a> {
         self.snapshot.runs.as_deref()
     }
 
+    pub(crate) fn has_read_runs(&self, set: &Workload) -> bool {
+        self.snapshot.runs.is_some() && !self.snapshot.unread_journals.contains(&set.meta.namespace)
+    }
+
     pub(crate) fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }
@@ -303,7 +308,7 @@ impl<'a> Index<'a> {
     }
 
     /// The last lines of a container, if they were read. Only a few containers have them.
-    pub(crate) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a str> {
+    pub(crate) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a Quote> {
         let log = self
             .snapshot
             .logs

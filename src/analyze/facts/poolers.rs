@@ -6,8 +6,8 @@ use itertools::Itertools;
 use super::index::selects_labels;
 use crate::engines::pgbouncer::{self, Console, Pool};
 use crate::model::{
-    ContainerName, Endpoint, POOLER_PROBE, Pod, PodName, ProbeOutput, Service, Snapshot, Workload,
-    is_at,
+    ContainerName, Endpoint, POOLER_PROBE, Pod, PodName, ProbeOutput, Recipient, Service, Snapshot,
+    Workload, is_at,
 };
 use crate::phrase::{few, list};
 
@@ -177,28 +177,42 @@ pub fn name(pods: &[&str]) -> String {
     }
 }
 
-/// The Service of a proxy in the same release as a StatefulSet.
-pub fn proxy<'a>(services: &'a [Service], set: &Workload) -> Option<&'a str> {
+/// The kind of proxy that the name of a Service suggests.
+pub fn proxy_kind(service: &Service) -> Option<&str> {
+    let word = service.meta.name.rsplit('-').next()?;
+    PROXIES.contains(&word).then_some(word)
+}
+
+/// The Service of a proxy in the same release as a StatefulSet. A name proves nothing, so it must
+/// lead to pods that run such a proxy, and nowhere else.
+pub fn proxy(snapshot: &Snapshot, set: &Workload) -> Option<Recipient> {
     let release = set
         .meta
         .labels
         .get(RELEASE_LABEL)
         .or(set.template.labels.get(RELEASE_LABEL));
-    let is_own = |service: &&Service| {
-        let is_related = release.map_or(service.meta.name.starts_with(&set.meta.name), |name| {
-            service.selector.get(RELEASE_LABEL) == Some(name)
-        });
-        service.meta.namespace == set.meta.namespace
-            && is_related
-            && service
-                .meta
-                .name
-                .rsplit('-')
-                .next()
-                .is_some_and(|word| PROXIES.contains(&word))
-    };
-    services
-        .iter()
-        .find(is_own)
-        .map(|service| service.meta.name.as_str())
+    let near = |service: &&Service| service.meta.namespace == set.meta.namespace;
+    snapshot.services.iter().filter(near).find_map(|service| {
+        let kind = proxy_kind(service)?;
+        let is_related = match release {
+            Some(name) => service.selector.get(RELEASE_LABEL) == Some(name),
+            None => service.meta.name.starts_with(&set.meta.name),
+        };
+        let is_proxy = |pod: &Pod| service.selects(pod) && runs_proxy(pod, kind);
+        if !is_related || !snapshot.pods.iter().any(is_proxy) {
+            return None;
+        }
+        Recipient::service(snapshot, service, is_proxy)
+    })
+}
+
+fn runs_proxy(pod: &Pod, kind: &str) -> bool {
+    if kind == "pooler" && pgbouncer::container(pod).is_some() {
+        return true;
+    }
+    pod.containers.iter().any(|container| {
+        let names = [container.image_base(), container.name.as_str()];
+        names.iter().any(|name| name.contains(kind))
+            && !names.iter().any(|name| name.contains("exporter"))
+    })
 }

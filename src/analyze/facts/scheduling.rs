@@ -111,7 +111,7 @@ fn anti_affinity<'a>(
             let is_other = |pod: &&Pod| {
                 term.from.matches(&pod.meta.labels)
                     && !leaving.contains(&&pod.name())
-                    && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
+                    && !pod.has_ended()
             };
             let other = neighbours
                 .iter()

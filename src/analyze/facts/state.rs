@@ -2,7 +2,7 @@
 
 use super::PodState;
 use crate::model::{Answer, ContainerState, End, Node, Phase, Pod, Resource, Snapshot};
-use crate::phrase;
+use crate::phrase::Quote;
 
 /// No findings for pods younger than this: every start passes through states that would be errors
 /// later.
@@ -45,8 +45,7 @@ pub(crate) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
 /// A wrong "no" makes a plan wait for the kubelet to stop the pod, and that wait turns the answer
 /// into "yes". A wrong "yes" makes a plan ask whether the node is off.
 pub(crate) fn is_kubelet_silent(snapshot: &Snapshot, pod: &Pod) -> bool {
-    let has_ended = matches!(pod.phase.as_str(), "Succeeded" | "Failed");
-    if snapshot.has_read(Resource::Nodes) || pod.node.is_none() || has_ended {
+    if snapshot.has_read(Resource::Nodes) || pod.node.is_none() || pod.has_ended() {
         return false;
     }
     if let Some(deadline) = pod.meta.deleting
@@ -152,11 +151,13 @@ pub(crate) fn describe_exit(end: &End) -> String {
 }
 
 fn termination_reason(pod: &Pod) -> String {
-    let reported = [&pod.reason, &pod.message]
-        .into_iter()
-        .filter(|text| !text.is_empty())
-        .map(|text| phrase::clause(text));
-    let reported: Vec<_> = reported.collect();
+    let mut reported = Vec::new();
+    if !pod.reason.is_empty() {
+        reported.push(pod.reason.clone());
+    }
+    if !pod.message.is_empty() {
+        reported.push(pod.message.to_string());
+    }
     if !reported.is_empty() {
         return reported.join(": ");
     }
@@ -170,11 +171,10 @@ pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
         .condition("PodScheduled")
         .filter(|condition| condition.status == "False");
     if let Some(condition) = scheduled {
-        let text = if condition.message.is_empty() {
-            &condition.reason
-        } else {
-            &condition.message
-        };
+        if condition.message.is_empty() {
+            return Some(condition.reason.clone());
+        }
+        let text = condition.message.unmarked();
         // Cut the scheduler's remarks on preemption and on ResourceClaims ("claims", not PVCs):
         // they add no reason.
         let ends = [" no new claims to deallocate", " preemption:"];
@@ -183,7 +183,7 @@ pub(crate) fn pending_reason(pod: &Pod) -> Option<String> {
             .filter_map(|end| text.find(end))
             .min()
             .unwrap_or(text.len());
-        return Some(phrase::clause(&text[..end]));
+        return Some(Quote::new(&text[..end]).to_string());
     }
     if let Some(problem) = pod.container_states.iter().find_map(container_problem) {
         return Some(problem);
@@ -222,8 +222,8 @@ fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
     }
     let reported = pod
         .condition("Ready")
-        .map(|ready| phrase::clause(&ready.message))
-        .filter(|text| !text.is_empty());
+        .filter(|ready| !ready.message.is_empty())
+        .map(|ready| ready.message.to_string());
     reported.unwrap_or_else(|| "the kubelet reports no reason".to_owned())
 }
 
@@ -273,11 +273,7 @@ fn container_problem(container: &ContainerState) -> Option<String> {
         Phase::Waiting { reason, message } if message.is_empty() => {
             Some(format!("{}: {reason}", title()))
         }
-        Phase::Waiting { reason, message } => Some(format!(
-            "{}: {reason}: {}",
-            title(),
-            phrase::clause(message)
-        )),
+        Phase::Waiting { reason, message } => Some(format!("{}: {reason}: {message}", title())),
         Phase::Ended(end) if container.init && end.exit_code == 0 => None,
         Phase::Ended(end) => Some(format!(
             "{} terminated with {}",

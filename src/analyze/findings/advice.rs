@@ -233,8 +233,13 @@ pub(crate) fn apply<'a>(
         } else {
             String::new()
         };
+        // The output of a probe is known only from an Event, which any user of the namespace can
+        // write. Damage needs the member's own log or answer.
+        let is_from_event = evidence.contains(evidence::PROBE_FAILED);
         let matches = |row: &&Advice| {
-            let is_reported = row.is_for(engine, code) && row.fits(variant, &evidence);
+            let is_reported = row.is_for(engine, code)
+                && row.fits(variant, &evidence)
+                && !(is_from_event && row.critical);
             let reads_log = row.is_for(
                 engine,
                 if row.codes.is_empty() && WITH_LOG.contains(&code) {
@@ -534,7 +539,9 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             Named::DeletePod => set.change(Change::DeletePod(pod()?)),
             Named::OutOfService => set.change(Change::MarkOutOfService(self.subject.name().into())),
             Named::RetainVolume => {
-                set.change(Change::RetainVolume(self.pvc()?.claim?.volume.clone()?))
+                // A PVC that is not bound can name the PV of another namespace.
+                let claim = self.pvc()?.claim.filter(|claim| claim.phase == "Bound")?;
+                set.change(Change::RetainVolume(claim.volume.clone()?))
             }
         })
     }

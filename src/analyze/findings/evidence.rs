@@ -2,13 +2,13 @@
 
 use itertools::Itertools;
 
-use super::log::{Level, Log, both_ends};
+use super::log::{Level, Log};
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::index::Index;
 use crate::analyze::facts::state::{self, RECENT_RESTART_SECONDS};
 use crate::engines;
 use crate::model::{
-    Code, ContainerState, Event, Finding, Node, Phase, Pod, Quote, Source, Subject,
+    Code, ContainerState, Event, Excerpt, Finding, Node, Phase, Pod, Source, Subject,
 };
 
 /// The kubelet repeats this after every more specific error of a volume.
@@ -24,7 +24,7 @@ const BEFORE_START: [&str; 3] = [
     "FailedCreatePodSandBox",
 ];
 
-const PROBE_FAILED: &str = "probe failed";
+pub(super) const PROBE_FAILED: &str = "probe failed";
 
 /// How many events a finding quotes, each with another reason.
 const MAX_EVENTS: usize = 2;
@@ -101,7 +101,7 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
         } else {
             Source::LastLine
         };
-        Quote {
+        Excerpt {
             pod,
             source,
             text: message.excerpt(),
@@ -111,10 +111,10 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
         (&witnesses[..], &finding.subject)
     {
         let events = recent_warnings(set.index, pod);
-        quotes.extend(events.map(|event| Quote {
+        quotes.extend(events.map(|event| Excerpt {
             pod: pod.name(),
             source: Source::Event,
-            text: both_ends(&event.message),
+            text: event.message.both_ends(),
         }));
     }
     // One failed probe is enough, and all fail while a container is down.
@@ -123,19 +123,22 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
             .evidence
             .iter()
             .any(|evidence| evidence.contains(PROBE_FAILED));
-    quotes.retain(|quote| !(has_probe && quote.text.contains(PROBE_FAILED)));
+    quotes.retain(|quote| !(has_probe && quote.text.unmarked().contains(PROBE_FAILED)));
     quotes.retain(|quote| {
         finding
             .evidence
             .as_ref()
-            .is_none_or(|evidence| !repeats(evidence, &quote.text))
+            .is_none_or(|evidence| !repeats(evidence, quote.text.unmarked()))
     });
     finding.quotes = quotes;
 }
 
 /// Whether a quote has only what the evidence has: a server reports the error that it logs.
 fn repeats(evidence: &str, quote: &str) -> bool {
-    evidence.contains(quote)
+    // Within quotation marks, those of the text have become apostrophes.
+    let evidence = evidence.replace('"', "'");
+    let quote = quote.replace('"', "'");
+    evidence.contains(&quote)
         || quote
             .split(' ')
             .collect_vec()
@@ -159,7 +162,7 @@ fn recent_warnings<'a>(index: &Index<'a>, pod: &'a Pod) -> impl Iterator<Item = 
     let is_new = |event: &&Event| {
         event.severity == "Warning"
             && !IN_STATUS.contains(&event.reason.as_str())
-            && !event.message.starts_with(MOUNT_TIMEOUT)
+            && !event.message.unmarked().starts_with(MOUNT_TIMEOUT)
             && (event.last_seen >= last_run || !BEFORE_START.contains(&event.reason.as_str()))
             && event.last_seen >= ready_since
             && index
@@ -204,9 +207,13 @@ fn newest<'a>(
     let events = index
         .events("Pod", &pod.meta)
         .filter(|event| event.severity == "Warning" && is_relevant(event));
-    let event =
-        events.max_by_key(|event| (!event.message.starts_with(MOUNT_TIMEOUT), event.last_seen))?;
-    Some(both_ends(&event.message))
+    let event = events.max_by_key(|event| {
+        (
+            !event.message.unmarked().starts_with(MOUNT_TIMEOUT),
+            event.last_seen,
+        )
+    })?;
+    Some(event.message.both_ends().to_string())
 }
 
 /// Why the kubelet does not create the containers of a pod.
@@ -220,7 +227,7 @@ pub(crate) fn start_failure<'a>(index: &Index<'a>, pod: &'a Pod) -> Option<Strin
 pub(crate) fn pull_failure<'a>(index: &Index<'a>, pod: &'a Pod) -> Option<String> {
     let container = state::waiting_for_image(pod)?;
     let failure = newest(index, pod, |event| {
-        event.message.starts_with("Failed to pull image")
+        event.message.unmarked().starts_with("Failed to pull image")
     })?;
     Some(format!("{container}: ImagePullBackOff: {failure}"))
 }
@@ -229,7 +236,9 @@ pub(crate) fn pull_failure<'a>(index: &Index<'a>, pod: &'a Pod) -> Option<String
 pub(crate) fn probe_failure<'a>(index: &Index<'a>, pod: &'a Pod, kinds: &[&str]) -> Option<String> {
     newest(index, pod, |event| {
         event.reason == "Unhealthy"
-            && kinds.iter().any(|kind| event.message.starts_with(kind))
+            && kinds
+                .iter()
+                .any(|kind| event.message.unmarked().starts_with(kind))
             && index
                 .seconds_since(event.last_seen)
                 .is_none_or(|age| age <= RECENT_RESTART_SECONDS)
@@ -242,5 +251,9 @@ pub(crate) fn is_node_reported_down<'a>(index: &Index<'a>, pod: &'a Pod) -> bool
         .container_states
         .iter()
         .all(|container| container.ready || container.init);
-    was_ready && newest(index, pod, |event| event.reason == "NodeNotReady").is_some()
+    // Any user of the namespace can write the event, but not the condition.
+    let is_marked = pod
+        .condition("Ready")
+        .is_some_and(|ready| ready.status != "True");
+    was_ready && is_marked && newest(index, pod, |event| event.reason == "NodeNotReady").is_some()
 }

@@ -117,7 +117,8 @@ fn consequence(
         Resource::Usage => {
             (has_claims && is_usage_missing(context)).then_some(("volume usage", "full volumes"))
         }
-        Resource::Runs => Some(("journals", "interrupted changes")),
+        Resource::Runs => (!context.index.has_read_runs(context.workload))
+            .then_some(("journals", "interrupted changes")),
         Resource::Probes => engines::needs_probes(context.workload, recognised)
             .then_some(("roles", "primaries, lag, pods that are safe to stop")),
     }

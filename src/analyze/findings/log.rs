@@ -4,10 +4,8 @@ use itertools::Itertools;
 use serde_json::Value;
 
 use super::advice;
-use crate::phrase;
-
-/// Longer lines are cut to this many characters.
-const MAX_LINE_CHARS: usize = 300;
+use super::client_lines::without_clients;
+use crate::phrase::{self, Quote};
 
 /// So many messages count as the end of a log.
 const LAST_MESSAGES: usize = 5;
@@ -81,8 +79,6 @@ const RECOVERED: &[&str] = &[
 const OF_CLIENTS: &[&str] = &[
     "the database system is",
     "due to administrator command",
-    "aborted connection",
-    "closing amqp connection",
     "from client",
 ];
 
@@ -142,8 +138,8 @@ pub(super) struct Message {
     lower: String,
     /// Whether its line has no severity.
     is_detail: bool,
-    /// The offset of the part that must not be cut off.
-    focus: usize,
+    /// The part that must not be cut off, in lower case.
+    focus: &'static str,
 }
 
 impl Message {
@@ -164,7 +160,7 @@ impl Message {
             text,
             lower,
             is_detail,
-            focus: 0,
+            focus: "",
         }
     }
 
@@ -198,8 +194,8 @@ impl Message {
     }
 
     /// The line as it is shown: short, and without passwords.
-    pub(super) fn excerpt(&self) -> String {
-        excerpt(&self.text, self.focus)
+    pub(super) fn excerpt(&self) -> Quote {
+        Quote::new(&self.text).around(self.focus)
     }
 }
 
@@ -238,32 +234,27 @@ fn of_json(line: &str) -> Option<(Option<Level>, String)> {
 pub(super) struct Log(Vec<Message>);
 
 impl Log {
-    pub(super) fn parse(text: &str) -> Self {
+    pub(super) fn parse(log: &Quote) -> Self {
         let (mut lines, mut is_source) = (Vec::<String>::new(), false);
-        for line in text
-            .lines()
-            .map(without_colours)
+        for line in without_clients(log.unmarked())
+            .into_iter()
             .filter(|line| line.contains(char::is_alphabetic))
         {
             // Python prints the source below each frame.
             let is_frame = is_source && line.starts_with(' ')
-                || line.starts_with('\t')
                 || ["at ", "\"at ", "... ", "File \""]
                     .iter()
                     .any(|one| line.trim_start().starts_with(one));
             is_source = line.trim_start().starts_with("File \"");
             match lines.last_mut() {
                 _ if is_frame => {}
-                Some(_) if line.contains("STATEMENT:") && !line.contains("_REPLICATION") => {
-                    lines.pop_if(|error| error.contains("ERROR:"));
-                }
                 Some(last) if line.contains("DETAIL:") => {
                     last.extend(line.find(" DETAIL:").map(|at| &line[at..]));
                 }
-                Some(last) if last.trim_end().ends_with(':') && Level::of_line(&line).is_none() => {
+                Some(last) if last.trim_end().ends_with(':') && Level::of_line(line).is_none() => {
                     last.extend([" ", line.trim()]);
                 }
-                _ => lines.push(line),
+                _ => lines.push(line.to_owned()),
             }
         }
         Self(lines.iter().map(|line| Message::parse(line)).collect())
@@ -373,11 +364,12 @@ impl Log {
                 .end()
                 .iter()
                 .filter(|one| one.level >= least || !is_common);
-            earlier.chain(at_end).rev().find_map(|one| {
-                Some(Message {
-                    focus: one.lower.find(text)?,
-                    ..one.clone()
-                })
+            let found = earlier
+                .chain(at_end)
+                .rfind(|one| one.lower.contains(text))?;
+            Some(Message {
+                focus: text,
+                ..found.clone()
             })
         })
     }
@@ -409,83 +401,14 @@ impl Log {
     }
 }
 
-fn without_colours(line: &str) -> String {
-    let mut parts = line.split("\u{1b}[");
-    let first = parts.next();
-    first
-        .into_iter()
-        .chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text)))
-        .collect()
-}
-
-/// The start and the end of a long text, in which each error wraps its cause.
-pub(super) fn both_ends(text: &str) -> String {
-    let letters = without_passwords(&phrase::clause(text))
-        .chars()
-        .collect_vec();
-    let (half, gap) = (MAX_LINE_CHARS / 2, ['.'; 3]);
-    let kept = match letters.len() {
-        count if count > MAX_LINE_CHARS => {
-            [&letters[..half - gap.len()], &gap, &letters[count - half..]].concat()
-        }
-        _ => letters,
-    };
-    excerpt(&String::from_iter(kept), 0)
-}
-
-/// The part of a line around the byte offset `at`.
-fn excerpt(line: &str, at: usize) -> String {
-    let total = line.chars().count();
-    let start = line[..at]
-        .chars()
-        .count()
-        .saturating_sub(MAX_LINE_CHARS / 3)
-        .min(total.saturating_sub(MAX_LINE_CHARS));
-    // Backticks mark the commands that this program suggests.
-    let text: String = line
-        .chars()
-        .skip(start)
-        .take(MAX_LINE_CHARS)
-        .map(|c| if c == '`' { '\'' } else { c })
-        .collect();
-    let dots = |is_cut| if is_cut { "..." } else { "" };
-    format!(
-        "{}{}{}",
-        dots(start > 0),
-        without_passwords(&phrase::clause(&text)),
-        dots(start + MAX_LINE_CHARS < total)
-    )
-}
-
-/// Masks passwords in URLs and in assignments. A log can have secrets in any other form, too.
-fn without_passwords(line: &str) -> String {
-    let mask = |word: &str| {
-        let in_url = word.split_once("://").and_then(|(scheme, rest)| {
-            Some(format!("{scheme}://***@{}", rest.rsplit_once('@')?.1))
-        });
-        let is_secret = |key: &str| {
-            ["password", "secret", "token"]
-                .iter()
-                .any(|end| key.to_ascii_lowercase().ends_with(end))
-        };
-        let assigned = || {
-            word.split_once('=')
-                .filter(|(key, _)| is_secret(key))
-                .map(|(key, _)| format!("{key}=***"))
-        };
-        in_url.or_else(assigned).unwrap_or_else(|| word.to_owned())
-    };
-    line.split(' ').map(mask).collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn reason(log: &str) -> String {
-        Log::parse(log)
+        Log::parse(&log.into())
             .reason_of_exit("postgres")
-            .map(|one| one.excerpt())
+            .map(|one| one.excerpt().unmarked().to_owned())
             .unwrap_or_default()
     }
 
@@ -504,7 +427,7 @@ mod tests {
             ("1:M 01 Dec 2026 02:59:55.001 # Failed to x", Level::Error),
             ("db \u{1b}[38;5;1mERROR\u{1b}[0m ==> x", Level::Error),
         ] {
-            assert_eq!(Log::parse(line).0[0].level, level, "{line}");
+            assert_eq!(Log::parse(&line.into()).0[0].level, level, "{line}");
         }
     }
 
@@ -533,10 +456,12 @@ mod tests {
     #[test]
     fn an_old_error_of_a_running_server_counts_only_if_it_is_repeated() {
         let trouble = |log: String| {
-            Log::parse(&log)
+            Log::parse(&log.into())
                 .lasting_trouble("postgres", false)
                 .unwrap()
                 .excerpt()
+                .unmarked()
+                .to_owned()
         };
         let round = format!("ERROR: no space left\n{}", "LOG: fine\n".repeat(20));
         assert_eq!(
@@ -550,10 +475,11 @@ mod tests {
         let log = "FATAL: password authentication failed\n".repeat(3)
             + &"FATAL: the slot is gone\n".repeat(3);
         assert_eq!(
-            Log::parse(&log)
+            Log::parse(&log.into())
                 .lasting_trouble("postgres", false)
                 .unwrap()
-                .excerpt(),
+                .excerpt()
+                .unmarked(),
             "FATAL: the slot is gone"
         );
     }
@@ -571,7 +497,7 @@ mod tests {
             "\u{e9}".repeat(1000)
         ));
         assert!(
-            line.contains("No space left on device") && line.chars().count() <= MAX_LINE_CHARS + 6,
+            line.contains("No space left on device") && line.chars().count() <= 306,
             "{line}"
         );
     }

@@ -13,6 +13,7 @@ use storage::{attachments, claims, locations, orphans, policies, usage, volumes}
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
 pub(super) mod causes;
+mod client_lines;
 pub(super) mod database;
 pub(super) mod evidence;
 mod gaps;

@@ -362,7 +362,7 @@
     - give the container the password in one of the variables that the page of its engine lists (docs/engines)
 - codes: [failover-forbidden]
   options:
-    - ask an administrator for the role kubectl-stateful-operate-cluster of contrib/rbac.yaml
+    - ask an administrator for the role kubectl-stateful-operate-volumes of contrib/rbac.yaml
 - codes: [not-read]
   options:
     - get the permissions in docs/rbac.md, or a report that has these objects

@@ -218,7 +218,9 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         }
     }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
-    if context.index.runs().is_some() && !states.iter().any(|state| state.blocks_changes()) {
+    if context.index.has_read_runs(context.workload)
+        && !states.iter().any(|state| state.blocks_changes())
+    {
         find_holds(context, topology, &states, findings);
         find_copies(context, findings);
         find_stale_volumes(context, findings);
@@ -316,9 +318,10 @@ fn explain_fence(ordinal: &OrdinalContext<'_>) -> String {
                 volume is kept"
             .to_owned();
     }
+    let finalizer = ordinal.pod.map_or(FENCE_FINALIZER, Pod::fence_finalizer);
     format!(
-        "it may be a former primary, and only the finalizer {FENCE_FINALIZER} keeps it from \
-         starting as a second one: do not remove that; draining its node waits for this pod"
+        "it may be a former primary, and only the finalizer {finalizer} keeps it from starting as \
+         a second one: do not remove that; draining its node waits for this pod"
     )
 }
 
@@ -335,14 +338,17 @@ fn with_unfence_option(
         }
         return finding.option(
             action,
-            context.change(Change::UnfencePod(ordinal.name.clone())),
+            context.change(Change::UnfencePod {
+                pod: ordinal.name.clone(),
+                finalizer: ordinal.pod.map_or(FENCE_FINALIZER, Pod::fence_finalizer),
+            }),
         );
     }
 
     if !context.index.has_read(Resource::Volumes) || context.index.snapshot().are_volumes_read_only
     {
         return finding.option(
-            "if it is to stay the primary, a user with the role kubectl-stateful-operate-cluster \
+            "if it is to stay the primary, a user with the role kubectl-stateful-operate-volumes \
              must bind its volumes again",
             None,
         );
@@ -411,10 +417,9 @@ fn fenced_member(
         .pod
         .is_some_and(|pod| state::is_kubelet_silent(context.index.snapshot(), pod));
     let is_volume_deleted = context.index.has_read(Resource::Volumes)
-        && ordinal
-            .claims
-            .iter()
-            .any(|pvc| pvc.volume.is_none() && pvc.claim.is_some_and(|claim| claim.is_fenced));
+        && ordinal.claims.iter().any(|pvc| {
+            pvc.named_volume.is_none() && pvc.claim.is_some_and(|claim| claim.is_fenced)
+        });
     let others_respond = context
         .ordinals
         .iter()
@@ -430,7 +435,7 @@ fn fenced_member(
         .any(|claim| claim.is_exchanged)
         && promoter.is_some_and(|promoter| !promoter.rejoins_after_exchange);
     // In a cluster that elects, only a recovery fences.
-    let was_given_up = topology.serving().next().is_some()
+    let was_fenced_by_recovery = topology.serving().next().is_some()
         && (promoter.is_none() || topology.is_peer_cluster() || topology.has_failover_manager());
     match topology.primaries().next() {
         _ if states.iter().any(|state| state.blocks_changes()) => finding,
@@ -444,7 +449,7 @@ fn fenced_member(
                 "give it a new volume",
                 context.plugin(Request::Rebuild(pod.clone())),
             ),
-        primary if was_given_up || primary.is_some() && needs_rebuild => finding.option(
+        primary if was_fenced_by_recovery || primary.is_some() && needs_rebuild => finding.option(
             "keep its volume, and give it a new one",
             context.plugin(Request::Rebuild(pod.clone())),
         ),

@@ -166,7 +166,7 @@
   options:
     - start the node plugin of the driver there => get csinode {node} -o yaml
 - codes: [pod-pending, pod-not-ready]
-  texts: [createcontainerconfigerror, 'secret "', 'configmap "', non-existent secret key, non-existent config key]
+  texts: [createcontainerconfigerror, "secret '", "configmap '", non-existent secret key, non-existent config key]
   cause: cannot start with {its} configuration
   options:
     - create the missing Secret, ConfigMap or key with its previous content, or correct the template => describe pod {pod} -n {ns}
@@ -648,7 +648,7 @@
   common: true
   options:
     - check the name, and DNS; a pod that is not ready has a name only with publishNotReadyAddresses => get services -n {ns}
-- texts: &denied [": permission denied", (permission denied), '"permission denied', accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
+- texts: &denied [": permission denied", (permission denied), '"permission denied', "'permission denied", accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
   when: [file-share]
   cause: has no permission for a file
   why: its volume is an NFS or SMB share, which ignores fsGroup and may allow neither chown nor locks

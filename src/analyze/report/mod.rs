@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::facts::{Facts, Head, OrphanedClaim, Row};
 use crate::engines;
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Quote, Remedy, Severity, Subject, Variant, Wording,
+    Code, Command, Excerpt, Finding, FindingRef, Form, Remedy, Severity, Subject, Variant, Wording,
     WorkloadName,
 };
 use crate::phrase::Text;
@@ -183,7 +183,7 @@ pub struct MergedFinding {
     #[cfg_attr(test, schemars(with = "String"))]
     pub message: Wording,
     /// Events and log lines that may explain it.
-    pub quotes: Vec<Quote>,
+    pub quotes: Vec<Excerpt>,
     /// The consequence, as a fragment; empty if the message is enough.
     #[cfg_attr(test, schemars(with = "String"))]
     pub why: Text,

@@ -49,7 +49,7 @@ pub(crate) fn condition(kind: &str, status: &str, reason: &str, message: &str) -
         kind: kind.to_owned(),
         status: status.to_owned(),
         reason: reason.to_owned(),
-        message: message.to_owned(),
+        message: message.into(),
         since: ago(600),
     }
 }
@@ -252,7 +252,7 @@ pub(crate) fn mk_event(
         uid: Uid(format!("uid-{name}")),
         severity: severity.to_owned(),
         reason: reason.to_owned(),
-        message: message.to_owned(),
+        message: message.into(),
         last_seen: ago(20),
         count: 1,
     }

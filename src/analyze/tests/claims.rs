@@ -49,7 +49,7 @@ fn a_pending_pvc_shows_the_event_as_reason() {
     let finding = cluster.finding(Code::ClaimPending);
     assert_eq!(
         finding.message.to_string(),
-        "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)"
+        "pvc/data-db-2 cannot be provisioned: \"quota exceeded\" (ProvisioningFailed)"
     );
     assert_eq!(
         commands(&finding),

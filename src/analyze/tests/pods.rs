@@ -7,7 +7,7 @@ use crate::model::{
 fn waiting(reason: &str, message: &str) -> Phase {
     Phase::Waiting {
         reason: reason.to_owned(),
-        message: message.to_owned(),
+        message: message.into(),
     }
 }
 
@@ -71,7 +71,7 @@ fn a_failed_image_pull_shows_the_kubelets_reason() {
         cluster.pod(2).container_states[0].now =
             waiting("ImagePullBackOff", "Back-off pulling image \"x\"");
     });
-    let why = "container postgres: ImagePullBackOff: Back-off pulling image \"x\"";
+    let why = "container postgres: ImagePullBackOff: \"Back-off pulling image 'x'\"";
     assert_eq!(cluster.row(2).state, PodState::Pending(why.to_owned()));
 }
 
@@ -153,13 +153,13 @@ fn an_evicted_pod_has_terminated() {
         let pod = cluster.pod(1);
         pod.phase = "Failed".to_owned();
         pod.reason = "Evicted".to_owned();
-        pod.message = "The node was low on resource: ephemeral-storage.".to_owned();
+        pod.message = "The node was low on resource: ephemeral-storage.".into();
         pod.conditions.clear();
     });
     assert_eq!(
         cluster.finding(Code::PodNotReady).message.to_string(),
-        "pod/db-1 was evicted by the kubelet: Evicted: The node was low on resource: \
-         ephemeral-storage"
+        "pod/db-1 was evicted by the kubelet: Evicted: \"The node was low on resource: \
+         ephemeral-storage\""
     );
 }
 
@@ -315,7 +315,7 @@ fn a_missing_pod_shows_why_it_cannot_be_created() {
     });
     assert_eq!(
         cluster.finding(Code::PodMissing).message.to_string(),
-        "pod/db-1 is refused by a ResourceQuota: pods \"db-1\" is forbidden: exceeded quota"
+        "pod/db-1 is refused by a ResourceQuota: \"pods 'db-1' is forbidden: exceeded quota\""
     );
 }
 

@@ -23,7 +23,7 @@ fn crash(cluster: &mut TestCluster, ordinal: usize) {
         name: "postgres".into(),
         now: Phase::Waiting {
             reason: "ImagePullBackOff".to_owned(),
-            message: String::new(),
+            message: "".into(),
         },
         ..ContainerState::default()
     }];
@@ -107,7 +107,7 @@ fn a_container_that_failed_once_does_not_make_a_rollout_stuck() {
             let state = &mut cluster.pod(2).container_states[0];
             state.now = Phase::Waiting {
                 reason: "CrashLoopBackOff".to_owned(),
-                message: String::new(),
+                message: "".into(),
             };
             state.restarts = times;
         })

@@ -81,11 +81,11 @@ fn a_released_pv_of_another_pvc_is_not_reported() {
 fn a_failed_pv_shows_its_message() {
     let cluster = TestCluster::with(|cluster| {
         cluster.volume(0).phase = "Failed".to_owned();
-        cluster.volume(0).message = "could not be recycled.".to_owned();
+        cluster.volume(0).message = "could not be recycled.".into();
     });
     assert_eq!(
         cluster.finding(Code::VolumeFailed).message.to_string(),
-        "pv/pv-0 (data-db-0) has failed: could not be recycled"
+        "pv/pv-0 (data-db-0) has failed: \"could not be recycled\""
     );
     assert!(
         !TestCluster::with(|cluster| cluster.volume(0).phase = "Available".to_owned())

@@ -18,6 +18,7 @@ pub(super) use shell::IdleShells;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
 use crate::model::{Answer, ContainerName, Namespace, Obstacle, Outcome, PodName, Probe, Script};
+use crate::phrase::Quote;
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be
 /// misread.
@@ -575,7 +576,9 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
         .find_map(|cause| cause.message.as_deref()?.parse().ok());
     code.ok_or_else(|| match &status.message {
         // The message of the container runtimes for a missing program.
-        Some(why) if why.contains("not found in $PATH") => ExecError::Refused(why.clone()),
+        Some(why) if why.contains("not found in $PATH") => {
+            ExecError::Refused(Quote::new(why).unmarked().to_owned())
+        }
         Some(why)
             if CONTAINER_STOPPED
                 .iter()
@@ -583,7 +586,7 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
         {
             ExecError::NotStarted("its container does not run".to_owned())
         }
-        Some(why) => ExecError::Lost(without_url(why)),
+        Some(why) => ExecError::Lost(without_url(Quote::new(why).unmarked())),
         None => ExecError::Lost("the command could not be started".to_owned()),
     })
 }
@@ -622,7 +625,11 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
             let refused = || {
                 classify(
                     code,
-                    format!("the server returned {}: {}", status.code, status.message),
+                    format!(
+                        "the server returned {}: {}",
+                        status.code,
+                        Quote::new(&status.message).unmarked()
+                    ),
                 )
             };
             ClusterError::kubelet_unreachable(&status.message, "its node")

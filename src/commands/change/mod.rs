@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use self::recovery::{should_conclude, should_roll_back};
 pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
+pub(super) use self::trust::warn_foreign;
 use super::Context;
 use super::journal_args::{
     JournalArgs, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
@@ -33,11 +34,11 @@ use crate::execute::{
     ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, StopReason, execute,
 };
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun};
+use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun, StoredRuns};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
 use crate::phrase::text;
 use crate::plan::{
-    Approved, Confirmation, Consent, Event, Plan, RequiredReads, Run, RunId, Step, Timeout,
+    Approved, Confirmation, Consent, Event, Origin, Plan, RequiredReads, Run, RunId, Step, Timeout,
     WorkloadRef,
 };
 use crate::ui::Written;
@@ -130,6 +131,8 @@ pub struct Change<'a> {
     pub snapshot: bool,
     /// The unfinished run that a failover abandons before it starts.
     pub supersedes: Option<&'a Run>,
+    /// The origin of the run whose sequence is continued. The further runs inherit it.
+    pub origin: Origin,
 }
 
 /// Builds the ID of a run from the time at which it was planned.
@@ -196,8 +199,8 @@ impl Change<'_> {
 
         // Check for an unfinished run before planning: its partial changes could cause a misleading
         // refusal.
-        let cluster_unreadable = self.ensure_no_unfinished_run(journals, None).await?;
-        warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
+        let found = self.ensure_no_unfinished_run(journals, None).await?;
+        warn_unreadable_journals(&self.context.ui, found.cluster_unreadable.as_deref());
 
         let mut plan = build_plan().await?;
         journals.switch_to(&plan);
@@ -357,7 +360,7 @@ impl Change<'_> {
         // After a run is undone or closed, `resume` can still continue the rest of its sequence.
         let continues = |failure: Failure| {
             let hint = resume_hint(&journals.workload, journals.location);
-            if run.plan.part_of.is_none() || failure.hints.contains(&hint) {
+            if !run.has_resumable_sequence() || failure.hints.contains(&hint) {
                 failure
             } else {
                 failure.hint(hint)
@@ -368,7 +371,7 @@ impl Change<'_> {
             Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
                 Err(report::orphaned_run_failure(&stop, &run))
             }
-            Err(stop) if should_roll_back(&run, &stop) => {
+            Err(stop) if approved.covers_undo() && should_roll_back(&run, &stop) => {
                 Box::pin(self.roll_back(&stop, &run, journals, current))
                     .await
                     .map_err(continues)
@@ -400,13 +403,12 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses to start while an earlier run is unfinished. If the journals in the cluster are
-    /// unreadable, returns the reason.
+    /// Refuses to start while an earlier run is unfinished. Returns the runs that it has read.
     pub(super) async fn ensure_no_unfinished_run(
         &self,
         journals: &Journals<'_>,
         except: Option<&RunId>,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<StoredRuns, Failure> {
         let except = except.or(self.supersedes.map(|run| &run.plan.id));
         let found = journals
             .runs()
@@ -416,7 +418,7 @@ impl Change<'_> {
             .unfinished()
             .filter(|stored| except.is_none_or(|id| id.0 != stored.id))
         else {
-            return Ok(found.cluster_unreadable);
+            return Ok(found);
         };
         Err(Box::pin(self.unfinished_run_failure(open, journals)).await)
     }
@@ -435,8 +437,13 @@ impl Change<'_> {
         } else {
             ""
         };
+        let foreign = if open.run.as_ref().is_ok_and(Run::is_foreign) {
+            ", and was not recorded on this machine"
+        } else {
+            ""
+        };
         let message = format!(
-            "run {} of statefulset/{}{local} is unfinished",
+            "run {} of statefulset/{}{local} is unfinished{foreign}",
             open.id, workload.name
         );
         let failure = with_recovery_hints(

@@ -1,4 +1,4 @@
-//! The pause of a run: what the user is told about it, and what must hold before it begins.
+//! The pause of a run: its messages, and the checks before it begins.
 
 use std::time::Duration;
 

@@ -34,20 +34,26 @@ impl Change<'_> {
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        let remaining = run
-            .plan
-            .steps()
-            .enumerate()
-            .filter(|(index, _)| run.progress(*index) != Progress::Done);
-        let effects: Vec<_> = remaining.clone().map(|(_, step)| &step.effect).collect();
+        let footprint = run.footprint();
         let mut plan = planner::choose_volume(run.plan.clone(), volume);
         let scope = accept(
             overrides,
-            self.check_scope(&run.plan, &effects, run, journals).await?,
+            self.check_scope(&run.plan, &footprint.steps, run).await?,
         );
         plan.accepted.extend(scope.map_err(|failure| {
             with_last_resort(failure, run, &journals.workload, journals.location)
         })?);
+
+        // An undo that is out of scope is never sent, and so need not keep writes down by refusing
+        // the remaining steps.
+        let undo_scope = self.check_scope(&run.plan, &footprint.undo(), run).await?;
+        let undo_obstacle = overrides.remaining(undo_scope).pop();
+        if let Some(obstacle) = &undo_obstacle {
+            plan.notes.push(text!(
+                "if the run stops, it is not undone automatically: {}",
+                obstacle.reason
+            ));
+        }
 
         // This objection names no member: the step that needs the override has named it when the
         // run stopped.
@@ -67,7 +73,7 @@ impl Change<'_> {
             .add_to(&mut plan);
 
         let draw = |screen: &Screen| {
-            self.stored_plan(&plan, run, journals, screen) + "\n" + &plan::progress(run, screen)
+            self.stored_plan(&plan, &footprint, run, screen) + "\n" + &plan::progress(run, screen)
         };
         if self.args.is_dry_run() {
             return self.print_dry_run(&run.plan, draw);
@@ -104,7 +110,9 @@ impl Change<'_> {
                  it; that volume is retained",
             );
         }
-        if let Some(sequence) = &run.plan.part_of {
+        if let Some(sequence) = &run.plan.part_of
+            && run.has_resumable_sequence()
+        {
             ui.status(&format!(
                 "the rest of the {} is shown after this run",
                 sequence.noun()
@@ -115,7 +123,7 @@ impl Change<'_> {
         self.confirm_words(
             consent,
             &place,
-            deletion_confirmations(remaining.map(|(_, step)| step)),
+            deletion_confirmations(run.sendable_steps()),
         )?;
 
         // The roles may have changed while the prompt was open.
@@ -123,7 +131,10 @@ impl Change<'_> {
             check_roles().await?;
         }
 
-        let approved = plan.approve(consent);
+        let mut approved = plan.approve(consent);
+        if undo_obstacle.is_some() {
+            approved = approved.without_undo();
+        }
         let journal = journals
             .reopen(run, JournalEvent::Resumed)
             .await
@@ -152,10 +163,12 @@ impl Change<'_> {
             .await?;
 
         let check = async |undo: &Plan, overrides: &Overrides| {
+            let scope = self.check_scope(undo, &undo.footprint().steps, run).await?;
             let objections = self
                 .undo_objections(
                     undo,
                     run,
+                    scope,
                     planner::possible_other_primary,
                     overrides,
                     journals,
@@ -182,7 +195,7 @@ impl Change<'_> {
                 .await?;
         clearance.add_to(&mut undo);
 
-        let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
+        let draw = |screen: &Screen| self.stored_plan(&undo, &undo.footprint(), run, screen);
         if self.args.is_dry_run() {
             return self.print_dry_run(&undo, draw);
         }
@@ -218,6 +231,9 @@ impl Change<'_> {
         run: &Run,
         find_writer: FindWriter,
     ) -> Result<Option<Objection>, Failure> {
+        if planner::leaves_primary_fenced(run, undo) {
+            return Ok(None);
+        }
         let Some(primary) = run.restored_primary() else {
             return Ok(None);
         };
@@ -273,6 +289,7 @@ impl Change<'_> {
         &self,
         undo: &Plan,
         run: &Run,
+        scope: Vec<Objection>,
         find_writer: FindWriter,
         overrides: &Overrides,
         journals: &Journals<'_>,
@@ -281,8 +298,7 @@ impl Change<'_> {
             return Ok(vec![irreversible]);
         }
 
-        let effects: Vec<_> = undo.steps().map(|step| &step.effect).collect();
-        let mut found = Vec::from_iter(self.check_scope(undo, &effects, run, journals).await?);
+        let mut found = scope;
         found.extend(planner::undo_risks(run, undo));
         let Ok(accepted) = overrides.accept(found.clone()) else {
             return Ok(found);
@@ -293,7 +309,7 @@ impl Change<'_> {
             ..undo.clone()
         };
         let target = LiveCluster::new(self.cluster, undo, self.context.now);
-        found.extend(first_step_blocker(undo, &target).await?);
+        found.extend(Box::pin(first_step_blocker(undo, &target)).await?);
 
         let runs = journals
             .runs()
@@ -310,7 +326,7 @@ impl Change<'_> {
         }
 
         if !undo.phases.is_empty() {
-            found.extend(self.check_roles(undo, run, find_writer).await?);
+            found.extend(Box::pin(self.check_roles(undo, run, find_writer)).await?);
         }
         Ok(found)
     }
@@ -396,7 +412,10 @@ impl Change<'_> {
         };
 
         let target = LiveCluster::new(self.cluster, undo, self.context.now);
-        let is_blocked = matches!(first_step_blocker(undo, &target).await, Ok(Some(_)));
+        let is_blocked = matches!(
+            Box::pin(first_step_blocker(undo, &target)).await,
+            Ok(Some(_))
+        );
         if !is_blocked {
             return;
         }
@@ -418,6 +437,9 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
+        if run.is_foreign() {
+            super::warn_foreign(ui, run);
+        }
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
             .await?;
@@ -538,7 +560,8 @@ impl Change<'_> {
         })
     }
 
-    /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
+    /// Undoes a run that has just stopped. The confirmation of the plan and the check of its scope
+    /// also cover this undo.
     pub(super) async fn roll_back(
         &self,
         stop: &StopReason,
@@ -577,6 +600,7 @@ impl Change<'_> {
             self.undo_objections(
                 &permitted,
                 run,
+                Vec::new(),
                 find_writer,
                 &Overrides::default(),
                 journals,
@@ -832,7 +856,13 @@ impl Change<'_> {
                 kubectl("uncordon {}", &[&drain.node])
             )
         };
-        let back = back.or(run.plan.drain().map(uncordon));
+        // A foreign journal can name any node.
+        let drain = if run.is_foreign() {
+            None
+        } else {
+            run.plan.drain()
+        };
+        let back = back.or(drain.map(uncordon));
         if !run.is_unfinished() {
             let message = format!("\"{}\" cannot be undone", run.plan.goal);
             let mut failure = Failure::refused(message);

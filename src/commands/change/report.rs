@@ -115,7 +115,14 @@ impl Change<'_> {
             Event::Waiting {
                 progress: measured, ..
             } if self.context.ui.shows_progress() => {
-                progress.set_with(&line, *measured);
+                // The terminal cuts off the end of the line, which has this advice.
+                if let Some(error) = self.cluster.passing_error()
+                    && error.needs_login()
+                {
+                    progress.set("the credentials do not work: log in again in another terminal");
+                } else {
+                    progress.set_with(&line, *measured);
+                }
             }
             Event::Started { .. } if is_brief => {}
             Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
@@ -353,7 +360,8 @@ fn outage_clause(run: &Run) -> String {
     } else {
         "writes paused".to_owned()
     };
-    format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
+    let tenths = pause.as_millis().div_ceil(100);
+    format!("; {outage} for at most {}.{} s", tenths / 10, tenths % 10)
 }
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.
@@ -381,6 +389,10 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
     let (kind, message) = describe_stop(stop, run);
     let id = run.plan.original_run();
     let hint = |effect: &Effect| {
+        // A foreign journal can name any node.
+        if run.is_foreign() && !effect.touches().is_empty() {
+            return None;
+        }
         let free =
             |command: CommandLine| Some(text!("let pods start on its node again: {}", command));
         if let Effect::Cordon {
@@ -425,6 +437,10 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
 
 /// A rolling restart and a drain report each of their actions in one line.
 fn has_one_line(plan: &Plan) -> bool {
+    // That line is made from the goal, which the steps of a foreign plan need not match.
+    if plan.is_foreign() {
+        return false;
+    }
     (plan.rolling().is_some() || plan.drain().is_some()) && plan.goal != Goal::Snapshot
 }
 

@@ -249,9 +249,6 @@ impl Rolling<'_> {
             };
             shown.push(view::restart::Action { description, plan });
         }
-        if let Some(storage) = storage {
-            self.check_quotas(snapshot, storage).await?;
-        }
 
         let set = self.workload(snapshot)?;
         let members = actions

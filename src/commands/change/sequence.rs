@@ -70,7 +70,11 @@ impl Change<'_> {
                 };
 
                 journals.switch_to(approved.plan());
-                let opened = Box::pin(journals.open(approved.plan().clone(), None)).await;
+                let stored = Plan {
+                    origin: self.origin,
+                    ..approved.plan().clone()
+                };
+                let opened = Box::pin(journals.open(stored, None)).await;
                 let journal = opened.map_err(|error| {
                     between_runs(journal_failure(&error), last.as_ref(), location)
                 })?;

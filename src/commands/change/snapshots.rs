@@ -130,6 +130,7 @@ impl Change<'_> {
                 summary,
                 notes,
                 interim_notes,
+                may_create_pod: None,
                 ..plan.sibling(id, Goal::Snapshot)
             }
             .with_phases([Phase::of([step])]),

@@ -2,12 +2,10 @@
 //! than a snapshot.
 
 use super::{Change, Rolling, run_id};
-use crate::cluster::ClusterError;
 use crate::commands::journal_args::journal_failure;
 use crate::commands::migrate::Member;
 use crate::commands::plan_input::find_workload;
 use crate::execute::effects::recreate;
-use crate::execute::effects::resize::storage_quotas;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{Objection, PodName, Snapshot};
@@ -26,36 +24,6 @@ impl Rolling<'_> {
             operation,
             objections: vec![objection],
         })
-    }
-
-    /// The API server enforces quotas too, but would refuse only the PVC that exceeds one.
-    pub(super) async fn check_quotas(
-        &self,
-        snapshot: &Snapshot,
-        storage: &StorageChange,
-    ) -> Result<(), Failure> {
-        let namespace = &self.workload(snapshot)?.meta.namespace;
-        let quotas = match storage_quotas(self.change.cluster, namespace).await {
-            Err(why @ ClusterError::Forbidden { .. }) => {
-                self.change
-                    .context
-                    .ui
-                    .warn(&format!("a quota may refuse some of the PVCs ({why})"));
-                return Ok(());
-            }
-            quotas => quotas?,
-        };
-
-        let found = planner::check_quotas(
-            &self.input.situation(snapshot, self.criteria)?,
-            self.restart.rolling.kind,
-            storage,
-            &quotas,
-        );
-        match found {
-            Some(objection) => Err(self.refuse(storage, objection)),
-            None => Ok(()),
-        }
     }
 
     pub(super) async fn plan_recreation(

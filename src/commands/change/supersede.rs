@@ -12,7 +12,7 @@ use crate::execute::effects::helper;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
 use crate::phrase::{Text, text};
-use crate::plan::{Effect, JournalEvent, Plan, Run};
+use crate::plan::{Effect, JournalEvent, Plan, Run, quote_author};
 
 /// The process of the run may write its journal between the read and the lock.
 const MAX_ATTEMPTS: u32 = 3;
@@ -68,7 +68,7 @@ impl<'a> Change<'a> {
             );
             return Err(Failure::unchanged(FailureKind::Locked, why).hint(format!(
                 "stop its process ({}), and run this command again",
-                latest.author
+                quote_author(&latest.author)
             )));
         }
         Ok(())

@@ -2,12 +2,14 @@
 //! journal (docs/security.md).
 
 use super::Change;
+use crate::cluster::ClusterError;
+use crate::execute::effects::nodes;
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::Failure;
-use crate::journal::Journals;
 use crate::model::{Objection, Rule};
-use crate::plan::{Effect, Plan, Run};
-use crate::view::plan;
+use crate::plan::{Effect, Footprint, Plan, Run, Touch, touches};
+use crate::ui::Ui;
+use crate::view::{Screen, plan};
 use crate::{phrase, planner};
 
 impl Change<'_> {
@@ -16,9 +18,8 @@ impl Change<'_> {
         &self,
         run: &Run,
         is_named: bool,
-        journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        if is_named || !self.args.skips_confirmation() || journals.is_own(run) {
+        if is_named || !self.args.skips_confirmation() || !run.is_foreign() {
             return Ok(());
         }
         let id = &run.plan.id;
@@ -34,17 +35,45 @@ impl Change<'_> {
         plan: &Plan,
         effects: &[&Effect],
         run: &Run,
-        journals: &Journals<'_>,
-    ) -> Result<Option<Objection>, Failure> {
+    ) -> Result<Vec<Objection>, Failure> {
         // Each stage of a recreation compares the plan with the StatefulSet, or with what is left
-        // of it.
-        if effects.is_empty() || plan.is_recreation() || journals.is_own(run) {
-            return Ok(None);
+        // of it. `validate` admits no other effect in such a run, but has not seen a new undo.
+        if effects.is_empty() || run.plan.is_recreation() || !run.is_foreign() {
+            return Ok(Vec::new());
         }
 
-        let reads = planner::scope_reads(effects.iter().copied());
-        let snapshot =
-            Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
+        let touched = touches(effects);
+        let mut objections = Vec::new();
+        let unproven = Box::pin(nodes::unproven(self.cluster, plan, &touched)).await?;
+        if !unproven.is_empty() {
+            let reason = format!(
+                "run {} was not recorded on this machine, and the cluster does not relate {} to \
+                 statefulset/{}",
+                run.plan.id,
+                phrase::list(&unproven),
+                plan.workload.name
+            );
+            objections.push(Rule::JournalNode.permanent(reason));
+        }
+        objections.extend(self.check_objects(plan, &touched, run).await?);
+        Ok(objections)
+    }
+
+    async fn check_objects(
+        &self,
+        plan: &Plan,
+        touched: &[Touch<'_>],
+        run: &Run,
+    ) -> Result<Option<Objection>, Failure> {
+        let target = LiveCluster::new(self.cluster, plan, self.context.now);
+        let mut reads = planner::scope_reads(touched);
+        let snapshot = match Box::pin(target.observe(reads)).await {
+            Err(ClusterError::Forbidden { .. }) if reads.volumes => {
+                reads.volumes = false;
+                Box::pin(target.observe(reads)).await?
+            }
+            observed => observed?,
+        };
         let Some(workload) = snapshot
             .workloads
             .iter()
@@ -56,7 +85,7 @@ impl Change<'_> {
             ))));
         };
 
-        let found = planner::out_of_scope(workload, &snapshot, effects.iter().copied());
+        let found = planner::out_of_scope(workload, &snapshot, reads, touched);
         if found.is_empty() {
             return Ok(None);
         }
@@ -78,18 +107,22 @@ impl Change<'_> {
     pub(super) fn stored_plan(
         &self,
         plan: &Plan,
+        footprint: &Footprint<'_>,
         run: &Run,
-        journals: &Journals<'_>,
-        screen: &crate::view::Screen,
+        screen: &Screen,
     ) -> String {
-        if journals.is_own(run) {
+        if !run.is_foreign() {
             return plan::plan(plan, self.args.detail(), screen);
         }
-        self.context.ui.warn(&format!(
-            "run {} was not recorded on this machine. Its texts come from a ConfigMap that other \
-             users may be able to write; the lines `runs` show the actual commands",
-            run.plan.id
-        ));
-        plan::plan(plan, plan::Detail::Operations, screen)
+        warn_foreign(&self.context.ui, run);
+        plan::plan(plan, plan::Detail::Checks, screen) + &plan::footprint(plan, footprint, screen)
     }
+}
+
+pub(in crate::commands) fn warn_foreign(ui: &Ui, run: &Run) {
+    ui.warn(&format!(
+        "run {} was not recorded on this machine, or follows from such a run. Other users may be \
+         able to write its journal: check the steps, not the headline",
+        run.plan.id
+    ));
 }

@@ -213,17 +213,17 @@ impl<'a> StatusView<'a> {
                 Some(Output::Json | Output::Yaml | Output::Prometheus)
             )
         {
-            return self.stream(cluster).await;
+            return Box::pin(self.stream(cluster)).await;
         }
         if self.args.watch {
-            return self.watch(cluster).await;
+            return Box::pin(self.watch(cluster)).await;
         }
         if self.args.wait {
-            return self.wait(cluster).await;
+            return Box::pin(self.wait(cluster)).await;
         }
 
         self.cluster = Some(cluster.display().clone());
-        let collected = self.collect(cluster, Draft::OnTerminal).await?;
+        let collected = Box::pin(self.collect(cluster, Draft::OnTerminal)).await?;
         let incomplete = collected
             .snapshot
             .gap(Resource::StatefulSets)
@@ -250,6 +250,7 @@ impl<'a> StatusView<'a> {
         .await;
         self.report_deleted_sets(cluster, &collected).await?;
         let mut collected = collected?;
+        collected.snapshot.skip_oversized();
 
         // JSON has commands, which an unfinished run may block.
         if self.reads_details() || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
@@ -286,6 +287,7 @@ impl<'a> StatusView<'a> {
             review_volume_access(cluster, &mut collected.snapshot).await;
         }
         drop(progress);
+        require_any_examined(&collected.snapshot)?;
 
         let traffic = cluster.traffic();
         self.context.ui.detail(&format!(
@@ -425,6 +427,8 @@ impl<'a> StatusView<'a> {
         if let Some(node) = &self.node {
             select_on_node(&mut contents.snapshot, node)?;
         }
+        contents.snapshot.skip_oversized();
+        require_any_examined(&contents.snapshot)?;
         self.show(&contents.snapshot, &contents.problems)
     }
 
@@ -432,6 +436,7 @@ impl<'a> StatusView<'a> {
         for problem in problems {
             self.context.ui.warn(problem);
         }
+        self.warn_of_skipped(snapshot);
         let (text, doubts) = self.render(snapshot, &self.context.ui.screen())?;
         if text.is_empty() {
             self.context.ui.status(&self.nothing_found());
@@ -448,7 +453,10 @@ impl<'a> StatusView<'a> {
             }
         }
 
-        let is_well = doubts.is_empty() && problems.is_empty() && !snapshot.workloads.is_empty();
+        let is_well = doubts.is_empty()
+            && problems.is_empty()
+            && snapshot.skipped.is_empty()
+            && !snapshot.workloads.is_empty();
         if !self.args.check || is_well {
             return Ok(());
         }
@@ -456,6 +464,12 @@ impl<'a> StatusView<'a> {
             self.context.ui.status(&format!("check failed: {doubt}"));
         }
         Err(Failure::silent(FailureKind::Findings))
+    }
+
+    fn warn_of_skipped(&self, snapshot: &Snapshot) {
+        for skipped in &snapshot.skipped {
+            self.context.ui.warn(&skipped.to_string());
+        }
     }
 
     fn nothing_found(&self) -> String {
@@ -681,11 +695,19 @@ impl<'a> StatusView<'a> {
                 }
 
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
-                let text = if text.is_empty() {
+                let mut text = if text.is_empty() {
                     format!("{}\n", self.nothing_found())
                 } else {
                     text
                 };
+                if matches!(self.args.output, None | Some(Output::Wide)) {
+                    // The next screen would overwrite a warning on standard error.
+                    for skipped in &collected.snapshot.skipped {
+                        text.extend(["warning: ", &skipped.to_string(), "\n"]);
+                    }
+                } else {
+                    self.warn_of_skipped(&collected.snapshot);
+                }
                 *last = Some(LastScreen {
                     at: stamp.to_owned(),
                     text: text.clone(),
@@ -700,6 +722,16 @@ impl<'a> StatusView<'a> {
             )),
         }
     }
+}
+
+/// Fails if all selected databases are too large, which must not look as if there were none.
+fn require_any_examined(snapshot: &Snapshot) -> Result<(), Failure> {
+    if let Some(skipped) = snapshot.skipped.first()
+        && snapshot.workloads.is_empty()
+    {
+        return Err(Failure::new(FailureKind::Unreachable, skipped.to_string()));
+    }
+    Ok(())
 }
 
 /// Why a database fails `--check`, with its name.

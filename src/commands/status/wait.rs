@@ -101,6 +101,10 @@ impl StatusView<'_> {
             .gap(Resource::StatefulSets)
             .map(|gap| (CLUSTER.to_owned(), Some(gap.to_string())));
         let mut awaited = Awaited::from_iter(gap);
+        for skipped in &snapshot.skipped {
+            let name = format!("{}/{}", skipped.namespace, skipped.name);
+            awaited.insert(name, Some(skipped.to_string()));
+        }
         let mut hint = None;
         for sets in snapshot.databases() {
             let reports = Report::of_sets(analysis.database(&sets).sets);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::model::Known;
 
 /// The cluster as one node reports it.
@@ -96,8 +96,7 @@ fn keyspace(line: &str) -> Result<Keyspace, String> {
             let (class, options) = rest.trim_end().strip_suffix('}')?.split_once(" {")?;
             Some((name, class.rsplit('.').next()?, options))
         });
-    let (name, class, options) =
-        parts.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?;
+    let (name, class, options) = parts.ok_or_else(|| answer::unexpected(line))?;
     let factors: Option<BTreeMap<String, u32>> = options
         .split(", ")
         .filter(|option| !option.is_empty())

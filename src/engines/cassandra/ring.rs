@@ -1,5 +1,5 @@
 //! The ring as one node sees it (`nodetool status`).
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 
 /// The members of the ring, in nodetool's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Ring {
                 in_table = false;
             } else if in_table {
                 let node = node(&fields, &datacenter);
-                nodes.push(node.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
+                nodes.push(node.ok_or_else(|| answer::unexpected(line))?);
             }
         }
         if nodes.is_empty() {

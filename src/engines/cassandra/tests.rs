@@ -149,8 +149,8 @@ fn a_member_that_is_down_is_reported_by_the_others() {
     let topology = scene("one-down", &["ca-1", "ca-2"]);
     assert_eq!(roles(&topology), [Some(Role::Peer), None, None]);
     assert_eq!(shown_states(&topology), [Some("UN"), Some("DN"), None]);
-    let why = "exit code 1: nodetool: Failed to connect to '127.0.0.1:12199' - ConnectException: \
-               'Connection refused'.";
+    let why = "exit code 1: \"nodetool: Failed to connect to '127.0.0.1:12199' - ConnectException: \
+               'Connection refused'\"";
     assert_eq!(topology.members[1].role, Known::unknown(why));
     assert!(blockers_of(&topology, "ca-1").contains(&"memberDown: ca-2 (DN) is not up".to_owned()));
     let down = findings_of(&topology)

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::engine::addition::unlisted_member;
-use crate::engine::answer::{one_line, stdout_of};
+use crate::engine::answer::{self, one_line, stdout_of};
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::{Fingerprint, Recognition};
 use crate::engine::probed::ProbedPod;
@@ -84,8 +84,7 @@ struct CitusNode {
 impl NodeList {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let text = stdout_of(outputs, pod, ID)?;
-        let mut list: Self = serde_json::from_str(text)
-            .map_err(|error| one_line(&format!("unexpected output: {error}")))?;
+        let mut list: Self = serde_json::from_str(text).map_err(answer::unexpected)?;
         // A removed worker reports the coordinator's group, and keeps its old metadata, in which it
         // is listed itself.
         if list

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use crate::engine::addition::restarting_non_members;
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
@@ -143,7 +143,7 @@ fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<ListedNode<'a
         if is_complete {
             Ok(node)
         } else {
-            Err(format!("unexpected output: {}", one_line(line)))
+            Err(answer::unexpected(line))
         }
     };
     let nodes = lines.map(node).collect::<Result<Vec<_>, _>>()?;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::engine::answer::{common_value, one_line, stdout_of};
+use crate::engine::answer::{self, common_value, one_line, stdout_of};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
@@ -140,8 +140,7 @@ operations! {
 
 impl State {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        serde_json::from_str(stdout_of(outputs, pod, ID)?)
-            .map_err(|error| format!("unexpected output: {error}"))
+        serde_json::from_str(stdout_of(outputs, pod, ID)?).map_err(answer::unexpected)
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer;
 use crate::engine::script::probe_argv;
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
 
@@ -299,8 +299,8 @@ pub(super) fn document<T: DeserializeOwned>(text: Option<&str>) -> Result<T, Str
             .get("type")
             .and_then(serde_json::Value::as_str)
             .or(error.as_str())
-            .unwrap_or("no error type");
-        return Err(one_line(&format!("HTTP {status}: {kind}")));
+            .map_or_else(|| "no error type".to_owned(), answer::quoted);
+        return Err(format!("HTTP {status}: {kind}"));
     }
-    serde_json::from_str(text).map_err(|error| one_line(&format!("unexpected output: {error}")))
+    serde_json::from_str(text).map_err(answer::unexpected)
 }

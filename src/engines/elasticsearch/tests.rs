@@ -292,7 +292,7 @@ fn an_http_error_is_reported_with_status_and_type() {
     );
     assert_eq!(
         topology.members[0].role,
-        Known::unknown("HTTP 401: security_exception")
+        Known::unknown("HTTP 401: \"security_exception\"")
     );
     // A user that may read `GET /` only.
     let root = self::text("healthy", "os-1")
@@ -308,7 +308,7 @@ fn an_http_error_is_reported_with_status_and_type() {
     );
     assert_eq!(
         topology.members[0].role,
-        Known::unknown("HTTP 401: security_exception")
+        Known::unknown("HTTP 401: \"security_exception\"")
     );
     assert_eq!(topology.version, Known::Value("2.19.1".to_owned()));
 }

@@ -3,6 +3,7 @@
 
 use serde::Deserialize;
 
+use crate::engine::answer;
 use crate::model::Pod;
 
 /// Status of a member.
@@ -85,7 +86,7 @@ pub(super) fn hex(id: u64) -> String {
 }
 
 fn parse<T: for<'t> Deserialize<'t>>(text: &str) -> Result<T, String> {
-    serde_json::from_str(text).map_err(|error| format!("unexpected output: {error}"))
+    serde_json::from_str(text).map_err(answer::unexpected)
 }
 
 /// Host of an address: `http://etcd-0.etcd:2380`, or without a scheme.

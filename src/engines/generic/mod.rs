@@ -147,8 +147,8 @@ fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
         Err(why) => Known::Unknown(why),
         Ok(value) => parse_role(value.trim()).unwrap_or_else(|| {
             Known::unknown(format!(
-                "hook-role printed {:?}, which is not a role",
-                answer::one_line(value)
+                "hook-role printed {}, which is not a role",
+                answer::quoted(value)
             ))
         }),
     }
@@ -159,8 +159,8 @@ fn lag(outputs: &[&ProbeOutput], pod: &Pod) -> Lag {
     let bytes = answer::stdout_of(outputs, pod, LAG_ID).and_then(|text| {
         let invalid = || {
             format!(
-                "hook-lag printed {:?}, which is not a number",
-                answer::one_line(text)
+                "hook-lag printed {}, which is not a number",
+                answer::quoted(text)
             )
         };
         text.trim().parse().map_err(|_| invalid())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
@@ -253,7 +253,7 @@ fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
                 is_throttled,
             })
         };
-        found.push(partition().ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
+        found.push(partition().ok_or_else(|| answer::unexpected(line))?);
     }
     Ok(found)
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::engine::addition::{separate_cluster, unlisted_member};
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::script::{console_argv, single_probe};
@@ -485,7 +485,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
             .then(|| receiving.map_or_else(|why| Known::unknown(why.as_str()), Known::Value)),
         replication: heartbeat_error
             .filter(|_| is_cut_off)
-            .map(|error| format!("heartbeat: {}", one_line(error))),
+            .map(|error| format!("heartbeat: {}", answer::quoted(error))),
         sessions: answer.connections.clone().map(|unclassified| Sessions {
             unclassified,
             ..Sessions::default()

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{ADD, REMOVE};
 use super::{Answer, ConfiguredMember, ProbedPod, ProbedPods, Status};
-use crate::engine::answer::one_line;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::removal::{ClusterAdmin, holds_if, other_cluster};
 use crate::engine::shortage::check_remaining_voters;
@@ -154,10 +153,9 @@ impl Condition for WithId<MemberState> {
                     Verdict::not_yet(format!("{name} does not list {pod} yet"))
                 }
                 (name, Ok(_)) => Verdict::not_yet(format!("{name} still lists {pod}")),
-                (name, Err(why)) => Verdict::unknown(format!(
-                    "{name} does not report its member list ({})",
-                    one_line(&why)
-                )),
+                (name, Err(why)) => {
+                    Verdict::unknown(format!("{name} does not report its member list ({why})"))
+                }
             });
         let Some(verdict) = of_others.reduce(Verdict::and) else {
             return Verdict::unknown("there is no other member to query");

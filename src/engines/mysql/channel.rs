@@ -1,7 +1,7 @@
 //! A replication channel, as `SHOW REPLICA STATUS` (`SHOW SLAVE STATUS`) reports it.
 
 use super::result_tables::{Row, cell, filters};
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 
 /// Prefix of the channels that Group Replication uses internally.
 const GROUP_CHANNEL_PREFIX: &str = "group_replication_";
@@ -66,7 +66,7 @@ impl Channel {
             let text = cell(row, &[text]).unwrap_or_default();
             Some(format!(
                 "error {number}: {}",
-                one_line(
+                answer::quoted(
                     text.split_once("attempts. Message: ")
                         .map_or(text, |(_, cause)| cause)
                 )

@@ -157,8 +157,8 @@ fn a_disconnected_replica_has_no_lag_value_but_a_reason() {
 #[test]
 fn an_applier_error_is_reported_with_its_text() {
     for (folder, error) in [
-        (MY, "error 1062: Coordinator stopped"),
-        (MARIA, "error 1950: An attempt was made"),
+        (MY, "error 1062: \"Coordinator stopped"),
+        (MARIA, "error 1950: \"An attempt was made"),
     ] {
         let topology = scene(folder, "conflict");
         let broken = topology
@@ -824,7 +824,7 @@ fn a_refused_password_is_unknown_with_the_servers_error() {
         probe_result("db-1", server::ID, refused),
     ];
     let topology = read(&MYSQL, &pods(), &outputs);
-    let why = format!("exit code 1: {}", stderr.trim());
+    let why = format!("exit code 1: \"{}\"", stderr.trim());
     assert_eq!(topology.members[1], Member::unknown("db-1".into(), &why));
 }
 

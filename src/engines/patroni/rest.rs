@@ -164,6 +164,5 @@ fn parse_document<'a, T: Deserialize<'a>>(
         .strip_prefix(keyword)
         .ok_or_else(|| format!("unexpected output: no {keyword}document"))?;
     let read = serde_json::from_str(text);
-    read.map(Some)
-        .map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
+    read.map(Some).map_err(answer::unexpected)
 }

@@ -176,7 +176,7 @@ fn replay_delayed(pod: &Pod, server: &Server) -> Option<Finding> {
             Code::ReplayDelayed,
             pod,
             format!(
-                "replays WAL {} late (`recovery_min_apply_delay`)",
+                "replays WAL {} late (recovery_min_apply_delay)",
                 phrase::delay(delay_ms)
             ),
         )

@@ -1,9 +1,9 @@
 //! Pgpool-II in front of PostgreSQL. It keeps its own state of the members, so only a connection
 //! through it shows where writes go.
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::quoted;
 use crate::engine::script::probe_argv;
-use crate::model::{Answer, ContainerName, Probe, ProbeOutput};
+use crate::model::{Answer, ContainerName, Probe, ProbeOutput, Recipient};
 
 /// Identifies the output of the probe.
 const ID: &str = "pgpool";
@@ -15,11 +15,11 @@ const SCRIPT: &str = concat!(
 );
 
 /// The probe with which a member connects through a Service of Pgpool-II.
-pub fn probe(container: &ContainerName, service: &str) -> Probe {
+pub fn probe(container: &ContainerName, service: &Recipient) -> Probe {
     Probe {
         id: ID,
         container: container.clone(),
-        argv: probe_argv(SCRIPT, &[service]),
+        argv: probe_argv(SCRIPT, &[service.host()]),
     }
 }
 
@@ -39,7 +39,7 @@ pub fn failure(output: &ProbeOutput) -> Option<String> {
         .any(|word| stderr.contains(word));
     match (exit_code, stdout.trim()) {
         (0, "t") => Some("it sends them to a standby".to_owned()),
-        (1 | 2, _) if !is_login => Answer::error_message(stderr).map(one_line),
+        (1 | 2, _) if !is_login => Answer::error_message(stderr).map(quoted),
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 -- One JSON document about one server: the same statement for PostgreSQL 12 to 18, primary or standby.
 -- Views are returned as whole rows: their columns differ between versions. conninfo is removed: it holds passwords.
--- Client sessions exclude Patroni's two and those of this tool.
+-- Client sessions exclude Patroni's two and those of this tool. Any client can choose their names, so the role counts too.
 -- Without a WAL receiver, only the names of its files have the current timeline of a standby. Not every user may list them.
 DO $$ BEGIN
     IF pg_is_in_recovery() AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') THEN
@@ -61,7 +61,9 @@ SELECT jsonb_build_object(
     'sessions', (SELECT coalesce(jsonb_object_agg(state, number), '{}') FROM (
         SELECT coalesce(state, 'unknown') AS state, count(*) AS number FROM pg_stat_activity
         WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
-        AND coalesce(application_name, '') NOT LIKE ALL (ARRAY['Patroni %', 'kubectl-stateful%'])
+        AND (usename = current_user AND application_name LIKE 'kubectl-stateful%'
+            AND coalesce(host(client_addr), '127.0.0.1') = '127.0.0.1') IS NOT TRUE
+        AND (application_name LIKE 'Patroni %' AND usesysid IN (SELECT oid FROM pg_roles WHERE rolsuper)) IS NOT TRUE
         GROUP BY 1) AS by_state),
     'settings', (SELECT coalesce(jsonb_object_agg(name, setting), '{}') FROM pg_settings WHERE name IN (
         'archive_mode', 'cluster_name', 'data_directory', 'default_transaction_read_only', 'max_connections',

@@ -257,8 +257,7 @@ impl Server {
         if text.is_empty() {
             return Err("empty output".to_owned());
         }
-        serde_json::from_str(text)
-            .map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
+        serde_json::from_str(text).map_err(answer::unexpected)
     }
 
     /// Returns the end of the server's WAL. On a standby that includes received WAL: it is replayed

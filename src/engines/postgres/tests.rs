@@ -271,7 +271,7 @@ fn a_replica_that_does_not_respond_still_counts_as_synchronous() {
         probe_result("db-1", super::server::ID, unresponsive),
     ];
     let topology = read(&ENGINE, &pods(), &outputs);
-    let why = "exit code 127: sh: 1: psql: not found";
+    let why = "exit code 127: \"sh: 1: psql: not found\"";
     let unresponsive = Member {
         sync: Some(SyncState::Quorum),
         slot: Some("db_1".to_owned()),
@@ -386,6 +386,8 @@ fn the_pod_of_a_standby_is_found_by_name_with_underscores_and_by_address() {
             .replace("127.0.0.1", "10.9.9.9");
         let mut pods = pods();
         pods[1].ip = Some(address.to_owned());
+        // Its address would contradict the one in the recording.
+        pods[2].ip = None;
         let topology = read(&ENGINE, &pods, &[probe_stdout("db-0", "postgres", &text)]);
         (
             topology.members[1].sync,
@@ -407,6 +409,44 @@ fn the_pod_of_a_standby_is_found_by_name_with_underscores_and_by_address() {
 }
 
 #[test]
+fn a_standby_with_the_name_of_a_connected_member_is_not_that_member() {
+    let mut state: serde_json::Value =
+        serde_json::from_str(&recorded("postgres/15/sync-first-db-0.json")).unwrap();
+    state["standbys"] = serde_json::json!([
+        {"pid": 1, "application_name": "db-1", "client_addr": "10.9.9.9", "sync_state": "sync"},
+        {"pid": 2, "application_name": "db-1", "client_addr": "10.0.0.1", "sync_state": "async"},
+    ]);
+    let mut pods = pods();
+    pods[1].ip = Some("10.0.0.1".to_owned());
+    let topology = read(
+        &ENGINE,
+        &pods,
+        &[probe_stdout("db-0", "postgres", &state.to_string())],
+    );
+    assert_eq!(topology.members[1].sync, Some(SyncState::Async));
+    assert_eq!(without_pod(&topology), Some(vec!["db-1"]));
+}
+
+#[test]
+fn a_standby_does_not_stand_in_for_a_member_that_is_down() {
+    let sync_of_member = |address: &str| {
+        let mut state: serde_json::Value =
+            serde_json::from_str(&recorded("postgres/15/sync-first-db-0.json")).unwrap();
+        state["standbys"] = serde_json::json!([
+            {"pid": 1, "application_name": "db-1", "client_addr": address, "sync_state": "sync"},
+            {"pid": 2, "application_name": "db-2", "client_addr": "10.0.0.2"},
+        ]);
+        let mut pods = pods();
+        pods[1].ip = Some("10.0.0.1".to_owned());
+        pods[2].ip = Some("10.0.0.2".to_owned());
+        let outputs = [probe_stdout("db-0", "postgres", &state.to_string())];
+        read(&ENGINE, &pods, &outputs).members[1].sync
+    };
+    assert_eq!(sync_of_member("10.0.0.1"), Some(SyncState::Sync));
+    assert_eq!(sync_of_member("10.9.9.9"), None);
+}
+
+#[test]
 fn a_configured_replay_delay_and_failing_archiving_are_found() {
     let topology = scene(&[("db-0", "delayed"), ("db-2", "delayed")]);
     assert_eq!(
@@ -419,7 +459,7 @@ fn a_configured_replay_delay_and_failing_archiving_are_found() {
     assert_eq!(delayed.code, Code::ReplayDelayed);
     assert_eq!(
         delayed.message(),
-        "pod/db-2 replays WAL 10m late (`recovery_min_apply_delay`)"
+        "pod/db-2 replays WAL 10m late (recovery_min_apply_delay)"
     );
     let archiver = scene(&[("db-1", "archiver")]);
     let [failing] = archiver.findings.as_slice() else {

@@ -1,6 +1,7 @@
 //! Combines the state of all servers: roles, upstreams, lag and slots.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
@@ -215,6 +216,7 @@ fn member(
             .and_then(|id| jiff::Timestamp::from_second(id.parse::<i64>().ok()? >> 32).ok()),
         slot: slot_of(probed, primary),
         followers: Some(server.standbys.iter().map(display_name).collect()),
+        follower_addresses: follower_addresses(probed, server),
         ..Member::unknown(probed.pod.name(), "")
     };
     if server.in_recovery {
@@ -226,6 +228,19 @@ fn member(
         member.sync = primary.as_ref().ok().and_then(|_| sync_state(row, sync));
     }
     member
+}
+
+fn follower_addresses(probed: &ProbedPod<'_>, server: &Server) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for row in &server.standbys {
+        let address = row.client_addr.as_deref().unwrap_or_default();
+        // The sidecar of a service mesh connects from within the pod.
+        let is_remote = address.parse::<IpAddr>().is_ok_and(|ip| !ip.is_loopback());
+        if is_remote && !probed.has_address(address) {
+            found.push((display_name(row), address.to_owned()));
+        }
+    }
+    found
 }
 
 /// Builds the member of a server that did not respond, from what the primary reports about it.
@@ -409,10 +424,12 @@ fn find_replication_row<'s>(
 ) -> Option<&'s Standby> {
     let serves = |row: &&Standby| {
         is_member(primary, row)
-            && find_standby_pod(row, probed_pods)
+            && find_standby_pod(primary, row, probed_pods)
                 .is_some_and(|owner| owner.pod.meta.name == probed.pod.meta.name)
     };
-    primary.standbys.iter().find(serves)
+    // Behind a proxy, no address distinguishes two standbys of one name. The slower one counts.
+    let rows = primary.standbys.iter().filter(serves);
+    rows.min_by_key(|row| row.replay_lsn)
 }
 
 /// Whether a row of `pg_stat_replication` is a standby, not a backup, WAL archiver or logical
@@ -425,10 +442,39 @@ fn is_member(server: &Server, row: &Standby) -> bool {
     !client && row.state.as_deref() != Some("backup") && !server.is_logical_walsender(row.pid)
 }
 
+/// Finds the pod of a standby. Any standby can connect under the name of another one, so a name
+/// from another address counts only if a proxy may have replaced the address of that pod.
+pub(super) fn find_standby_pod<'s, 'p>(
+    server: &Server,
+    row: &Standby,
+    probed_pods: &'s ProbedPods<'p>,
+) -> Option<&'s ProbedPod<'p>> {
+    let claimed = find_claimed_pod(row, probed_pods)?;
+    if claimed.has_address(row.client_addr.as_deref().unwrap_or_default()) {
+        return Some(claimed);
+    }
+
+    let is_streaming = claimed.server().and_then(Server::streaming_from).is_some();
+    for other in &server.standbys {
+        let Some(pod) = find_claimed_pod(other, probed_pods) else {
+            continue;
+        };
+        let address = other.client_addr.as_deref().unwrap_or_default();
+        if !is_member(server, other) || !pod.has_address(address) {
+            continue;
+        }
+        // The server sees the addresses of pods. The claimed one may still connect through a proxy.
+        if pod.name() == claimed.name() || (claimed.pod.ip.is_some() && !is_streaming) {
+            return None;
+        }
+    }
+    Some(claimed)
+}
+
 /// Finds the pod of a standby by name, then by address, then by `cluster_name`. More than one match
 /// counts as none: many clusters give all members the same name, and pods on the host network share
 /// addresses.
-fn find_standby_pod<'s, 'p>(
+fn find_claimed_pod<'s, 'p>(
     row: &Standby,
     probed_pods: &'s ProbedPods<'p>,
 ) -> Option<&'s ProbedPod<'p>> {
@@ -443,10 +489,9 @@ fn find_standby_pod<'s, 'p>(
 /// Lists the standbys without a pod. Without a response of the primary, its standbys are unknown.
 fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> Known<Vec<String>> {
     let rows = probed_pods.responding().flat_map(|(_, server)| {
-        server
-            .standbys
-            .iter()
-            .filter(|row| is_member(server, row) && find_standby_pod(row, probed_pods).is_none())
+        server.standbys.iter().filter(|row| {
+            is_member(server, row) && find_standby_pod(server, row, probed_pods).is_none()
+        })
     });
     let names: BTreeSet<String> = rows.map(display_name).collect();
     match primary {
@@ -477,7 +522,7 @@ fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &ProbedPods<'_>) -
         .standbys
         .iter()
         .find(reads)
-        .and_then(|standby| find_standby_pod(standby, probed_pods));
+        .and_then(|standby| find_standby_pod(server, standby, probed_pods));
     let named = || {
         probed_pods
             .iter()

@@ -13,6 +13,7 @@ use crate::engine::voting_group::is_majority;
 use crate::model::{
     Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput,
 };
+use crate::phrase::name_or_quote;
 
 /// ID of the probe for the cluster status.
 pub(super) const STATUS: &str = "rabbitmq";
@@ -134,9 +135,9 @@ impl Queue {
     pub(super) fn display_name(&self) -> String {
         let (_, vhost, _, name) = &self.name;
         if vhost == "/" {
-            one_line(name)
+            name_or_quote(one_line(name))
         } else {
-            one_line(&format!("{vhost}/{name}"))
+            name_or_quote(one_line(&format!("{vhost}/{name}")))
         }
     }
 

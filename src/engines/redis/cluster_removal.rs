@@ -10,7 +10,7 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::removal::{current_objections, observed_undo, other_cluster};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::redis::operations;
-use crate::model::{Known, Objection, ObjectionKind, Rule, Verdict};
+use crate::model::{Known, Objection, ObjectionKind, Recipient, Rule, Verdict};
 use crate::phrase::{count, few};
 use crate::plan::{Check, Step, Timeout};
 
@@ -49,6 +49,7 @@ pub(super) fn removal(
     let mut objections = blocker_objections(answers, request);
     objections.extend(check_no_slots(probed, &nodes.myself, &view));
     objections.extend(check_min_masters(&nodes.myself, &view));
+    objections.extend(check_no_outside_nodes(probed, &view));
     let followers: Vec<String> = view
         .replicas(&nodes.myself.id)
         .map(|entry| view.display_name(entry))
@@ -126,6 +127,25 @@ fn check_no_slots(
     )
 }
 
+/// The removal logs in to all other nodes, and any pod can join the cluster bus without a login.
+fn check_no_outside_nodes(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Objection> {
+    let outside: Vec<String> = view
+        .nodes
+        .values()
+        .filter(|entry| entry.pod.is_none())
+        .map(|entry| view.display_name(entry))
+        .collect();
+    if outside.is_empty() || !probed.server()?.has_password {
+        return None;
+    }
+    let reason = format!(
+        "the cluster has nodes outside this database: {}",
+        few(&outside)
+    );
+    let rule = "all nodes must forget it, and only pods of the database get the password";
+    Some(Rule::StillMember.permanent(reason).requirement(rule))
+}
+
 /// Enough masters must remain to detect the failure of one and agree on it.
 fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Objection> {
     let left = view
@@ -149,7 +169,7 @@ fn removal_step(
     let (admin, own) = (request.admin(&myself.id)?, request.own_server(probed.pod)?);
     let name = probed.name();
     let master = myself.master.as_deref().unwrap_or_default();
-    let host = format!("{name}.{}", request.workload.service);
+    let host = Recipient::member(request.workload, name);
     let joined = admin.check(
         NodeState::Joined {
             master: master.to_owned(),
@@ -162,7 +182,7 @@ fn removal_step(
     );
     let rejoin = admin.via.command(
         description,
-        operations::REJOIN.with(&[&host, &myself.id, master]),
+        operations::REJOIN.with(&[host.host(), &myself.id, master]),
     );
     let description = format!(
         "remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"

@@ -32,6 +32,9 @@ use crate::engine::{
     RemovalMethod, Restart, Resync,
 };
 
+pub(crate) use probe::has_withheld_password;
+pub(crate) use recognise::runs_sentinel;
+
 /// The script of `exec`.
 const CONSOLE: &[&str] = &[
     include_str!("../env_or_file.sh"),

@@ -8,7 +8,9 @@ use crate::plan::HELPER_INPUT;
 operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
         => |args| server(include_str!("rejoin.sh"), args);
-    REMOVE_NODE = "redis.remove-node" (Word) => |args| server(include_str!("remove-node.sh"), args);
+    REMOVE_NODE = "redis.remove-node" (Word) => |args| {
+        server(concat!(include_str!("../recipients.sh"), include_str!("remove-node.sh")), args)
+    };
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)
@@ -83,7 +85,7 @@ operations! {
     OUTSIDE_SENTINEL_FAILOVER = "redis.outside-sentinel-failover" (Text) => |args| {
         outside(
             concat!(
-                "use_sentinel \"${sentinels%%[[:space:]]*}\"\n",
+                "use_sentinel \"${sentinels%%[[:space:]]*}\" || failed \"a sentinel: $refusal\"\n",
                 include_str!("promotion/sentinel-failover.sh")
             ),
             args,
@@ -106,6 +108,7 @@ fn server(text: &str, args: &[&str]) -> Vec<String> {
 fn outside(text: &str, args: &[&str]) -> Vec<String> {
     server(
         &[
+            include_str!("../recipients.sh"),
             include_str!("sentinels.sh"),
             include_str!("each-sentinel.sh"),
             text,

@@ -2,7 +2,7 @@
 
 use super::recognise;
 use crate::engine::script::probe_argv;
-use crate::model::{ContainerName, Pod, Probe};
+use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput};
 
 /// Identifies the server's answer.
 pub(super) const ID: &str = "redis";
@@ -14,6 +14,7 @@ pub(super) const SENTINEL_ID: &str = "redis-sentinel";
 const SERVER_SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("client.sh"),
+    include_str!("../recipients.sh"),
     include_str!("sentinels.sh"),
     include_str!("probe.sh")
 );
@@ -22,6 +23,7 @@ const SERVER_SCRIPT: &str = concat!(
 const SENTINEL_SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("client.sh"),
+    include_str!("../recipients.sh"),
     include_str!("sentinels.sh"),
     include_str!("probe-sentinel.sh")
 );
@@ -44,4 +46,12 @@ pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         argv: probe_argv(SENTINEL_SCRIPT, &["sentinel"]),
     });
     std::iter::once(server).chain(sentinel).collect()
+}
+
+/// Whether a sentinel has asked the probe for the password in vain; see `use_sentinel`.
+pub(crate) fn has_withheld_password(output: &ProbeOutput) -> bool {
+    match &output.answer {
+        Answer::Ended { stdout, .. } => stdout.contains("\nit gets no password"),
+        Answer::Failed(_) => false,
+    }
 }

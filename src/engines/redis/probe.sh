@@ -8,25 +8,41 @@ answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 
   'ECHO "== memory"' 'INFO memory' 'ECHO "== announced"' 'CONFIG GET replica-announce-ip' \
   'ECHO "== dir"' 'CONFIG GET dir' 'ECHO "== dbfilename"' 'CONFIG GET dbfilename' 'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | cli) || exit
 print_reply "$answer"
+if [ -n "$password" ]; then printf '== login\nyes\n'; fi
 # Since 7.0 the statistics tell CONFIG SET from CONFIG GET.
 case $(cli INFO commandstats) in
   *'cmdstat_config|set:'*) printf '== reconfigured\nyes\n' ;;
   *'cmdstat_config|get:'*) printf '== reconfigured\nno\n' ;;
 esac
-# Counts clients without sentinels, replicas and this probe.
-clients=$(printf '%s\n' 'CLIENT SETNAME kubectl-stateful' 'CLIENT LIST' | cli) || exit
-# Hardened images have a shell, but no grep.
-count_clients() {
-  others=0 sentinels=0
-  while read -r client; do
-    flags=${client#* flags=}
-    case "$client flag:${flags%% *}" in
-      *' name=sentinel-'*'-cmd '*) sentinels=$((sentinels + 1)) ;;
-      *' name=kubectl-stateful '* | *' name=sentinel-'* | *' flag:'*[SM]*) ;;
-      id=*) others=$((others + 1)) ;;
-    esac
+clients=$(cli CLIENT LIST) || exit
+# Whether the user of the line $1 of CLIENT LIST is not the default one, and may change the role of
+# this server. Before Redis 7.0 its permissions are unknown, which counts as yes.
+may_change_role() {
+  case "$1 " in *' user=default '*) return 1 ;; *' user='*) ;; *) return 1 ;; esac
+  user=${1#* user=} && user=${user%% *}
+  case $ordinary_users in *" $user "*) return 1 ;; esac
+  for command in slaveof replicaof; do
+    case $(cli ACL DRYRUN "$user" "$command" no one </dev/null) in *"no permissions to run the '$command'"*) ;; *) return 0 ;; esac
   done
-  printf '== clients\n%s\n== sentinels\n%s\n' "$others" "$sentinels"
+  ordinary_users="$ordinary_users $user "
+  return 1
+}
+# Counts clients without replicas, this probe, and the two connections of each sentinel. Hardened
+# images have a shell, but no grep.
+count_clients() {
+  connections=0 sentinels=0 ordinary_users=''
+  while read -r client_line; do
+    flags=${client_line#* flags=}
+    case ${flags%% *} in *[SM]*) continue ;; esac
+    case $client_line in id=*) connections=$((connections + 1)) ;; esac
+    case $client_line in
+      *' name=sentinel-'*'-cmd '*) may_change_role "$client_line" || continue ;;
+      *) is_default_sentinel "$client_line" || continue ;;
+    esac
+    sentinels=$((sentinels + 1))
+  done
+  others=$((connections - 1 - 2 * sentinels))
+  printf '== clients\n%s\n== sentinels\n%s\n' "$((others > 0 ? others : 0))" "$sentinels"
 }
 case $clients in
   *id=*) printf '%s\n' "$clients" | count_clients ;;
@@ -46,7 +62,9 @@ case $answer in *role:slave*)
 esac
 if [ "$scope" = with-sentinels ]; then
   for address in $(outside_sentinels "$clients"); do
-    (use_sentinel "$address" && print_sentinel "@$address") || printf '== masters@%s\nit does not respond\n' "$address"
+    (
+      if use_sentinel "$address"; then print_sentinel "@$address"; else printf '== masters@%s\n%s\n' "$address" "$refusal"; fi
+    ) || printf '== masters@%s\nit does not respond\n' "$address"
   done
 fi
 echo '== end'

@@ -60,6 +60,15 @@ pub(super) fn sentinel(pod: &Pod) -> Option<ContainerName> {
         .map(|container| container.name.clone())
 }
 
+/// Whether a pod is declared as a sentinel. A user who can create it can also mount the Secrets of
+/// its namespace, but a process cannot make its own pod match.
+pub(crate) fn runs_sentinel(pod: &Pod) -> bool {
+    let is_named = pod.meta.name.split('-').any(|word| word == SENTINEL);
+    let has_program =
+        |container: &ContainerSpec| FINGERPRINT.images.contains(&container.image_base());
+    pod.containers.iter().any(is_sentinel) || (is_named && pod.containers.iter().any(has_program))
+}
+
 fn is_sentinel(container: &ContainerSpec) -> bool {
     let (image, name) = (
         split_name(container.image_base()),

@@ -9,9 +9,23 @@ nodes=$(cli CLUSTER NODES)
 printf '%s\n' "$nodes" | while read -r _ _ flags _ _ _ _ _ slots; do
   case $flags in *myself*) [ -z "$slots" ] || failed "the node has slots: $slots" ;; esac
 done
-printf '%s\n' "$nodes" | while read -r _ address flags _; do
+# Prints HOST:PORT at which the node $id may get the password. The cluster bus has no login, so any
+# pod can join it under any $announced address.
+locate() {
+  id=$1 announced=$2
+  if [ -z "$password" ]; then echo "$announced" && return; fi
+  if ip=$(recipient "${member_recipients-}" "${announced%:*}"); then echo "$ip:${announced##*:}" && return; fi
+  # A member may announce a load balancer.
+  for ip in $(for entry in ${member_recipients-}; do echo "${entry#*=}"; done | sort -u); do
+    if [ "$(cli -h "$ip" CLUSTER MYID </dev/null)" = "$id" ]; then echo "$ip:$port" && return; fi
+  done
+  failed "the node $id at $announced gets no password: it is not a running member of this database"
+}
+addresses=$(printf '%s\n' "$nodes" | while read -r id address flags _; do
   case $flags in '' | *myself* | *noaddr* | *handshake*) continue ;; esac
-  address=${address%%@*}
+  locate "$id" "${address%%@*}"
+done)
+for address in $addresses; do
   # Gossip adds a forgotten node again after a minute, so all others must forget it within that time.
   reply=$(cli -h "${address%:*}" -p "${address##*:}" CLUSTER FORGET "$node_id" </dev/null) || again "$address does not respond"
   case $reply in

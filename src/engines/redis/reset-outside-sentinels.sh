@@ -3,7 +3,7 @@
 master_name=$1
 
 for address in $sentinels; do
-  reply=$(use_sentinel "$address" && cli SENTINEL RESET "$master_name")
+  reply=$(if use_sentinel "$address"; then cli SENTINEL RESET "$master_name"; else echo "$refusal"; fi)
   if [ "$reply" != 1 ]; then failed "SENTINEL RESET $master_name at $address: $reply"; fi
   sleep 3
 done

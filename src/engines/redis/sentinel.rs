@@ -105,7 +105,7 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
         .get(format!("masters{at}").as_str())
         .ok_or("unexpected output: no masters")?;
     if !at.is_empty() && records(masters).is_empty() {
-        return Err(one_line(masters));
+        return Err(answer::quoted(masters));
     }
     let part =
         |section: &str, name: &str| parts.get(format!("{section}{at} {name}").as_str()).copied();
@@ -134,7 +134,7 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
     });
     monitored
         .collect::<Option<Vec<_>>>()
-        .ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
+        .ok_or_else(|| answer::unexpected(masters))
 }
 
 impl MonitoredMaster {

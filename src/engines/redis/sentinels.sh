@@ -12,19 +12,31 @@ print_sentinel() {
     done
   done
 }
-# Makes `cli` talk to the sentinel at HOST:PORT. It gets the password of the server only if it asks for one.
+# Makes `cli` talk to the sentinel at HOST:PORT. It gets the password of the server only if it asks
+# for one, and only at the address of a sentinel pod. Otherwise it sets $refusal, and fails with 1 if
+# there is no response, or with 2.
 use_sentinel() {
   host=${1%:*} port=${1##*:} with_timeout=${with_timeout:+timeout 2}
-  case $(unset REDISCLI_AUTH VALKEYCLI_AUTH && cli PING 2>&1 </dev/null) in
-    PONG) unset REDISCLI_AUTH VALKEYCLI_AUTH ;;
+  unset REDISCLI_AUTH VALKEYCLI_AUTH
+  case $(cli PING 2>&1 </dev/null) in
+    PONG) return 0 ;;
     *NOAUTH*) ;;
-    *) return 1 ;;
+    *) refusal='it does not respond' && return 1 ;;
   esac
+  refusal='it gets no password: it is not a sentinel pod of this namespace'
+  host=$(recipient "${sentinel_recipients-}" "$host") || return 2
+  if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
+}
+# Whether the line $1 of CLIENT LIST is a sentinel that has logged in as the default user, like this
+# script. Before its login, a client has that user too and can set its name, but cannot subscribe.
+is_default_sentinel() {
+  case "$1 " in *' user=default '*) ;; *' user='*) return 1 ;; esac
+  case $1 in *' name=sentinel-'*'-pubsub '*' sub=1 '*) ;; *) return 1 ;; esac
 }
 # Prints HOST:PORT of the sentinels in other pods; $1 is the reply to CLIENT LIST. A connection does not show their port.
 outside_sentinels() {
   printf '%s\n' "$1" | while read -r client_line; do
-    case "$client_line " in *' name=sentinel-'*'-cmd '*' user=default '*) ;; *) continue ;; esac
+    is_default_sentinel "$client_line" || continue
     host_of=${client_line#* addr=} && host_of=${host_of%% *} && host_of=${host_of%:*}
     known=$(cat "$port_file" 2>/dev/null) || known=26379
     if list_sentinels "$host_of:$known" || list_sentinels "$host_of:$(announced_port)"; then break; fi
@@ -32,7 +44,10 @@ outside_sentinels() {
 }
 # Prints the sentinel at $1, and the others that it does not consider down.
 list_sentinels() (
-  use_sentinel "$1" || exit 1
+  use_sentinel "$1" || case $? in
+    2) echo "$1" && exit 0 ;;
+    *) exit 1 ;;
+  esac
   echo "$1"
   previous=
   for name in $(cli SENTINEL MASTERS </dev/null | values_after name); do cli SENTINEL sentinels "$name" </dev/null; done | while read -r line; do

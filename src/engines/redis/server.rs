@@ -5,17 +5,20 @@ use std::collections::BTreeMap;
 use super::info::{Info, parts};
 use super::nodes::Nodes;
 use super::probe;
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, quoted};
 use crate::model::{Known, Pod, ProbeOutput};
 
 /// The state of one server. Role and replication are always present; every other value may be
 /// unknown.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Server {
     /// The product and its version.
     pub(super) version: Version,
     /// Whether it is a node of a Redis Cluster.
     pub(super) in_cluster: bool,
+    /// Whether the scripts in its container log in with a password.
+    pub(super) has_password: bool,
     /// The port that it listens on.
     pub(super) port: Option<String>,
     /// `replica-announce-ip`: the address under which its master lists it. Empty if it is not set.
@@ -140,7 +143,7 @@ impl Server {
             Some("standalone") => false,
             Some("cluster") => true,
             Some("sentinel") => return Err("it is a sentinel".to_owned()),
-            Some(other) => return Err(format!("mode {}", one_line(other))),
+            Some(other) => return Err(format!("mode {}", quoted(other))),
             None => {
                 return Err(error_reply(parts, "server").unwrap_or_else(|| "no mode".to_owned()));
             }
@@ -150,7 +153,7 @@ impl Server {
             Some("slave" | "replica") => {
                 Some(Upstream::of(&replication).ok_or("no link to a master")?)
             }
-            Some(other) => return Err(format!("role {}", one_line(other))),
+            Some(other) => return Err(format!("role {}", quoted(other))),
             None => {
                 return Err(
                     error_reply(parts, "replication").unwrap_or_else(|| "no role".to_owned())
@@ -172,6 +175,7 @@ impl Server {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
             port: server.text("tcp_port").map(str::to_owned),
+            has_password: parts.contains_key("login"),
             announced_host: setting(parts, "announced", |value| Some(value.to_owned())),
             run_id: server.text("run_id").map(str::to_owned),
             replication_id: replication
@@ -301,7 +305,7 @@ impl State {
         let state = info
             .text("cluster_state")
             .zip(info.number("cluster_slots_ok"));
-        let (state, slots_served) = state.ok_or_else(|| one_line(text))?;
+        let (state, slots_served) = state.ok_or_else(|| quoted(text))?;
         Ok(Self {
             is_ok: state == "ok",
             slots_served,
@@ -330,13 +334,13 @@ fn error_reply(parts: &BTreeMap<&str, &str>, name: &str) -> Option<String> {
     parts
         .get(name)
         .filter(|text| !text.is_empty())
-        .map(|text| one_line(text))
+        .map(|text| quoted(text))
 }
 
 /// Parses a part that is a number.
 fn number<T: std::str::FromStr>(parts: &BTreeMap<&str, &str>, name: &str) -> Known<T> {
     parse_section(section(parts, name), |text| {
-        text.trim().parse().map_err(|_| one_line(text))
+        text.trim().parse().map_err(|_| quoted(text))
     })
 }
 
@@ -354,7 +358,7 @@ fn setting<T>(
         } else {
             read(value.trim())
         };
-        value.ok_or_else(|| one_line(text))
+        value.ok_or_else(|| quoted(text))
     })
 }
 

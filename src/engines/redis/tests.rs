@@ -594,6 +594,26 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
 }
 
 #[test]
+fn no_node_is_removed_if_a_node_outside_the_database_would_get_the_password() {
+    let is_refused = |added: &str| {
+        let answer =
+            text("healthy", "shard-5").replace("== clients", &format!("{added}== clients"));
+        let mut outputs = answers("healthy", &SHARD[..5]);
+        outputs.push(probe_stdout("shard-5", "redis", &answer));
+        objections(&removal(&outputs, "shard-5"))
+            .iter()
+            .any(|objection| objection.contains("outside this database"))
+    };
+    let node = format!(
+        "{} 10.9.9.9:6379@16379 master - 0 0 0 connected\n",
+        "a".repeat(40)
+    );
+    let login = "== login\nyes\n";
+    assert!(is_refused(&format!("{node}{login}")));
+    assert!(!is_refused(&node) && !is_refused(login));
+}
+
+#[test]
 fn errors_of_redis_are_reported_as_reasons() {
     let pods = &pods("redis")[..1];
     let error = "AUTH failed: WRONGPASS invalid username-password pair or user is disabled.\n";
@@ -603,7 +623,7 @@ fn errors_of_redis_are_reported_as_reasons() {
         stderr: error.to_owned(),
     };
     let topology = read(&ENGINE, pods, &[probe_result("redis-0", "redis", answer)]);
-    let why = format!("exit code 1: {}", error.trim());
+    let why = format!("exit code 1: \"{}\"", error.trim_end_matches(['.', '\n']));
     assert_eq!(topology.members[0].role, Known::Unknown(why));
     // A part that the user has no permission for is unknown; the rest is read.
     let refused = text("healthy", "redis-0")
@@ -613,7 +633,7 @@ fn errors_of_redis_are_reported_as_reasons() {
         .replace("== clients\n0", "== clients\nNOPERM");
     let topology = read(&ENGINE, pods, &[probe_stdout("redis-0", "redis", &refused)]);
     assert_eq!(roles(&topology), [Some(Role::Primary)]);
-    assert_eq!(topology.members[0].sessions, Known::unknown("NOPERM"));
+    assert_eq!(topology.members[0].sessions, Known::unknown("\"NOPERM\""));
     assert_eq!(findings_of(&topology), []);
 }
 

@@ -262,10 +262,12 @@ fn lag(
         Ok(both) => both,
         Err(why) => return Lag::unknown(why),
     };
-    let row = master
+    // Any replica can announce the address of another one, and acknowledge any offset.
+    let rows = master
         .followers
         .iter()
-        .find(|follower| probed.is_host(&follower.host));
+        .filter(|follower| probed.is_host(&follower.host));
+    let row = rows.min_by_key(|follower| follower.offset);
     let replica_offset = row
         .and_then(|row| row.offset)
         .map_or(offset, |confirmed| confirmed.max(offset));

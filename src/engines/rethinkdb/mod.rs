@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
@@ -194,14 +194,12 @@ impl Tables {
             .unwrap_or_default();
         // Type 1 is SUCCESS_ATOM; every other type here is an error with a message.
         if answer.get("t") != Some(&Value::from(1)) {
-            return Err(one_line(
-                first
-                    .as_str()
-                    .unwrap_or("unexpected output: neither tables nor an error"),
-            ));
+            return Err(match first.as_str() {
+                Some(error) => answer::quoted(error),
+                None => "unexpected output: neither tables nor an error".to_owned(),
+            });
         }
-        serde_json::from_value(first)
-            .map_err(|error| one_line(&format!("unexpected output: {error}")))
+        serde_json::from_value(first).map_err(answer::unexpected)
     }
 
     /// Finds the server of a pod: by its name, which is usually the pod's, otherwise by its host

@@ -94,7 +94,7 @@ fn a_server_with_the_only_ready_replica_is_not_safe_to_stop() {
 }
 
 #[test]
-fn an_error_of_the_server_is_reported_as_it_is() {
+fn an_error_of_the_server_is_quoted() {
     let text = "# answer\n{\"t\":18,\"r\":[\"User `mon` does not have the required `read` \
                 permission\"]}\n# end\n";
     let topology = read(
@@ -104,7 +104,7 @@ fn an_error_of_the_server_is_reported_as_it_is() {
     );
     assert_eq!(
         topology.members[0].role,
-        Known::unknown("User 'mon' does not have the required 'read' permission")
+        Known::unknown("\"User 'mon' does not have the required 'read' permission\"")
     );
 }
 

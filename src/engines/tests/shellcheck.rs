@@ -10,7 +10,7 @@ use super::operations::examples;
 use crate::engine::operation::Parameter;
 use crate::engine::script::probe_argv;
 use crate::engines::{ENGINES, argv, pgbouncer, pgpool, postgres};
-use crate::model::{ContainerName, ContainerSpec, Pod, Script, Workload};
+use crate::model::{ContainerName, ContainerSpec, Pod, Recipient, Script, Workload};
 
 /// No script uses all variables (2034), functions (2317, 2329) and optional arguments (2119, 2120)
 /// of the files that it shares with others.
@@ -56,7 +56,10 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
 
     let mut commands = vec![
         ("pgbouncer".to_owned(), pgbouncer::probe(&container).argv),
-        ("pgpool".to_owned(), pgpool::probe(&container, "db").argv),
+        (
+            "pgpool".to_owned(),
+            pgpool::probe(&container, &Recipient::member(&workload, "db-0")).argv,
+        ),
     ];
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((

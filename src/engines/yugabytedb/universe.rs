@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::ID;
-use crate::engine::answer::one_line;
+use crate::engine::answer::{self, one_line};
 use crate::engine::sections::Sections;
 use crate::model::{Known, Pod, ProbeOutput};
 
@@ -105,7 +105,7 @@ fn rows<'a>(
 ) -> Result<Vec<ListedServer<'a>>, String> {
     let lines = text.lines().skip(1).filter(|line| !line.trim().is_empty());
     lines
-        .map(|line| row(line).ok_or_else(|| format!("unexpected output: {}", one_line(line))))
+        .map(|line| row(line).ok_or_else(|| answer::unexpected(line)))
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{one_line, stdout_of};
+use crate::engine::answer::{self, one_line, stdout_of};
 use crate::engine::script::probe_argv;
 use crate::engine::voting_group::RaftRole;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
@@ -76,10 +76,7 @@ impl Server {
             Some("observer") => RaftRole::Learner,
             _ if body.lines().any(|line| NOT_SERVING.contains(&line.trim())) => RaftRole::NoLeader,
             _ => {
-                return Err(format!(
-                    "unexpected output: {}",
-                    one_line(body.lines().next().unwrap_or_default())
-                ));
+                return Err(answer::unexpected(body.lines().next().unwrap_or_default()));
             }
         };
         let id = setting("myid").map(one_line);

@@ -17,11 +17,11 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use serde_json::{Value, json};
 
 use super::fence::keeper_claim;
-use super::{StageProgress, labels, poll};
-use crate::cluster::{Api, Cluster, ClusterError, Pv, Pvc};
+use super::{StageProgress, labels, ownership, poll};
+use crate::cluster::{Api, Cluster, ClusterError, Ownership, Pv, Pvc};
 use crate::model::{FENCE_LABEL, KEEPER_LABEL, POSITION_ANNOTATION, keeper_name, kept_claim};
 use crate::phrase::text;
-use crate::plan::WorkloadRef;
+use crate::plan::Plan;
 
 /// The annotation of a PVC that is bound, or was bound before.
 pub(super) const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
@@ -74,14 +74,13 @@ pub(in crate::execute) fn temporary_reservation(volume: &Pv, name: &str) -> Valu
 #[derive(Clone, Copy)]
 pub(in crate::execute) struct Bindings<'a> {
     pub(in crate::execute) cluster: &'a Cluster,
-    pub(in crate::execute) workload: &'a WorkloadRef,
+    pub(in crate::execute) plan: &'a Plan,
 }
 
 impl<'a> Bindings<'a> {
     /// Whether a PV refers to a PVC of this namespace.
     pub(super) fn is_in_namespace(&self, volume: &Pv) -> bool {
-        let namespace = volume.claim_ref().and_then(|to| to.namespace.as_deref());
-        namespace == Some(self.workload.namespace.as_str())
+        volume.is_claimed_in(&self.plan.workload.namespace)
     }
 
     /// Whether a PV is bound to the PVC of this name, or reserved for it.
@@ -95,8 +94,7 @@ impl<'a> Bindings<'a> {
         if volume.claim_name() == keeper && volume.label(FENCE_LABEL).is_some() {
             return Ok(volume.clone());
         }
-        self.volumes()
-            .patch_unchanged(volume, temporary_reservation(volume, &keeper))
+        self.patch_volume(volume, temporary_reservation(volume, &keeper))
             .await
     }
 
@@ -130,8 +128,8 @@ impl<'a> Bindings<'a> {
 
     async fn create_keeper(&self, volume: &Pv, claim: &Pvc) -> Result<Pvc, ClusterError> {
         let mut manifest = keeper_claim(claim, volume);
-        labels::label_claim(self.cluster, self.workload, &mut manifest).await?;
-        self.claims().create(&manifest).await
+        labels::label_claim(self.cluster, &self.plan.workload, &mut manifest).await?;
+        self.create_claim(volume, manifest).await
     }
 
     /// Like [`Self::take_away`], for a PV that somebody has deleted. It exists only as long as it
@@ -148,7 +146,7 @@ impl<'a> Bindings<'a> {
         };
         let mut patch = temporary_reservation(volume, &name);
         patch["spec"]["claimRef"]["uid"] = json!(keeper.uid());
-        self.volumes().patch_unchanged(volume, patch).await
+        self.patch_volume(volume, patch).await
     }
 
     /// Like [`Self::bind_to_keeper`], but also done if a quota or a policy refuses the keeper, as
@@ -214,7 +212,7 @@ impl<'a> Bindings<'a> {
                     "claimRef": {"name": claim.name(), "uid": claim.uid(), "resourceVersion": null},
                 },
             });
-            self.volumes().patch_unchanged(volume, patch).await?;
+            self.patch_volume(volume, patch).await?;
             self.wake_controller(claim).await?;
         }
 
@@ -253,7 +251,7 @@ impl<'a> Bindings<'a> {
                 "metadata": {"labels": {FENCE_LABEL: null}, "annotations": {NEXT_CLAIM: null}},
                 "spec": {"persistentVolumeReclaimPolicy": policy},
             });
-            self.volumes().patch_unchanged(&volume, patch).await?;
+            self.patch_volume(&volume, patch).await?;
         }
 
         let marks = [FENCE_LABEL, POSITION_ANNOTATION, RETRY_ANNOTATION];
@@ -264,8 +262,30 @@ impl<'a> Bindings<'a> {
         Ok(())
     }
 
+    /// Changes a PV of the database, if it has not changed since it was read.
+    pub(super) async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<Pv, ClusterError> {
+        self.ownership().volume(volume).await?.patch(patch).await
+    }
+
+    /// Creates a PVC for a PV of the database.
+    pub(super) async fn create_claim(
+        &self,
+        volume: &Pv,
+        manifest: Value,
+    ) -> Result<Pvc, ClusterError> {
+        self.ownership()
+            .volume(volume)
+            .await?
+            .create_claim(manifest)
+            .await
+    }
+
+    pub(super) fn ownership(&self) -> Ownership<'a> {
+        ownership(self.cluster, self.plan)
+    }
+
     pub(super) fn claims(&self) -> Api<'a, PersistentVolumeClaim> {
-        self.cluster.namespaced(&self.workload.namespace)
+        self.cluster.namespaced(&self.plan.workload.namespace)
     }
 
     pub(super) fn volumes(&self) -> Api<'a, PersistentVolume> {

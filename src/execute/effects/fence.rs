@@ -102,16 +102,13 @@ impl Fence<'_> {
     }
 
     /// People may look at a fenced volume through its keeper.
-    async fn require_unused(&self, keeper: &str) -> Result<(), ClusterError> {
-        let Bindings { cluster, workload } = self.bindings;
+    pub(super) async fn require_unused(&self, keeper: &str) -> Result<(), ClusterError> {
+        let Bindings { cluster, plan } = self.bindings;
         let pods = cluster
-            .namespaced::<Pod>(&workload.namespace)
+            .namespaced::<Pod>(&plan.workload.namespace)
             .list()
             .await?;
-        match pods
-            .iter()
-            .find(|pod| pod.may_run() && pod.uses_claim(keeper))
-        {
+        match pods.iter().find(|pod| pod.may_mount(keeper)) {
             Some(pod) => Err(ClusterError::Conflict(format!(
                 "pod/{} uses pvc/{keeper}",
                 pod.name()
@@ -197,7 +194,11 @@ pub(in crate::execute) async fn raise_on_pod(
         }
         // The hold of an abandoned run becomes the fence, which `cleanup` does not end.
         if pod.has_finalizer(HOLD_FINALIZER) {
-            let patch = json!({"metadata": {"labels": {FENCE_LABEL: "true"}}});
+            // The label names the first run that has fenced the pod: only its undo removes it.
+            let run = pod
+                .label(FENCE_LABEL)
+                .unwrap_or(hold.plan.original_run().0.as_str());
+            let patch = json!({"metadata": {"labels": {FENCE_LABEL: run}}});
             hold.pods().patch_unchanged(pod, patch).await?;
             return Ok(StageProgress::Done);
         }

@@ -9,11 +9,11 @@ use super::fence::Fence;
 use super::pod_template::{
     self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context,
 };
-use super::{StageProgress, elements, labels, pick, statefulset};
+use super::{StageProgress, elements, labels, ownership, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{HELPER_LABEL, MESH_OPT_OUTS, copy_claim_name, keeper_name};
-use crate::phrase::text;
-use crate::plan::{HelperPod, HelperVolumes, RunId, WorkloadRef};
+use crate::phrase::{Quote, text};
+use crate::plan::{HelperPod, HelperVolumes, Plan, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
 const POD_FIELDS: &[&str] = &[
@@ -59,11 +59,12 @@ pub(in crate::execute) enum HelperState {
 /// If it cannot be created, or a PVC is not the planned one.
 pub(in crate::execute) async fn create(
     cluster: &Cluster,
-    workload: &WorkloadRef,
-    run: &RunId,
+    plan: &Plan,
     helper: &HelperPod,
     argv: &[String],
 ) -> Result<HelperState, ClusterError> {
+    let workload = &plan.workload;
+    let run = &plan.id;
     if let Some(pod) = find(cluster, workload, &helper.name).await? {
         // The input may be a secret, and a forged journal may have started a pod with a script that
         // prints it.
@@ -89,7 +90,7 @@ pub(in crate::execute) async fn create(
     }
 
     let fence = Fence {
-        bindings: Bindings { cluster, workload },
+        bindings: Bindings { cluster, plan },
         volumes: helper.volumes.fenced(),
     };
     if let StageProgress::Waiting(why) = fence.require_keepers().await? {
@@ -97,23 +98,27 @@ pub(in crate::execute) async fn create(
     }
 
     let set = statefulset::read(cluster, workload).await?;
+    let ownership = ownership(cluster, plan);
     for claim in first_claims(set.json(), helper) {
-        match cluster
-            .namespaced::<PersistentVolumeClaim>(&workload.namespace)
-            .create(&claim)
-            .await
-        {
+        match ownership.create_claim(&claim).await {
             // An earlier attempt has created it. No script overwrites a database.
             Ok(_) | Err(ClusterError::Conflict(_)) => {}
             Err(error) => return Err(error),
         }
     }
 
-    let pod = build(cluster, workload, run, helper, argv).await?;
-    cluster
-        .namespaced::<Pod>(&workload.namespace)
-        .create(&pod)
-        .await?;
+    // Once its pod is deleted, nothing relates a fenced member with network volumes to its former
+    // node. The scheduler then chooses one.
+    let mut helper = helper.clone();
+    if let HelperVolumes::Fenced(_) = helper.volumes
+        && let Some(node) = &helper.node
+        && !ownership.may_run_on(node.as_str()).await?
+    {
+        helper.node = None;
+    }
+
+    let pod = build(cluster, workload, run, &helper, argv).await?;
+    ownership.create_pod(pod).await?;
     Ok(HelperState::Starting(
         "the helper pod is starting".to_owned(),
     ))
@@ -153,7 +158,8 @@ pub(in crate::execute) async fn report(
 
 /// The reason in the last output of a helper pod that has failed.
 pub(in crate::execute) fn failure(output: &str) -> String {
-    let last = output.lines().last().unwrap_or("no output");
+    let output = Quote::new(output);
+    let last = output.unmarked().lines().last().unwrap_or("no output");
     last.strip_prefix("failed ").unwrap_or(last).to_owned()
 }
 
@@ -290,11 +296,7 @@ fn state(pod: &Stored<Pod>) -> Option<HelperState> {
         "Failed" => return None,
         "Running" => return Some(HelperState::Running),
         "Succeeded" => return Some(HelperState::Succeeded),
-        "" => pod.waiting_reason().unwrap_or("Pending"),
-        phase => pod
-            .waiting_reason()
-            .or(pod.scheduling_failure())
-            .unwrap_or(phase),
+        _ => pod.pending_reason(),
     };
     Some(HelperState::Starting(format!(
         "the helper pod is starting ({reason})"

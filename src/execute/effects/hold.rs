@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{StageProgress, poll};
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
-use crate::model::{FENCE_FINALIZER, HOLD_FINALIZER, PodName};
+use crate::model::{FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, PodName};
 use crate::phrase::{kubectl, text};
 use crate::plan::Plan;
 
@@ -47,13 +47,13 @@ fn with_finalizer(pod: &Stored<Pod>, plan: &Plan, finalizer: &str) -> Value {
 }
 
 /// Whether a pod has the finalizer of a hold or of a fence.
-pub(in crate::execute) fn is_held(pod: &Stored<Pod>) -> bool {
+pub(in crate::execute) fn is_held_or_fenced(pod: &Stored<Pod>) -> bool {
     pod.has_finalizer(HOLD_FINALIZER) || pod.has_finalizer(FENCE_FINALIZER)
 }
 
 /// Whether a pod runs nothing any more, and keeps its member from starting.
 pub(super) fn is_held_down(pod: &Stored<Pod>) -> bool {
-    is_held(pod) && pod.is_terminating() && !pod.may_run()
+    is_held_or_fenced(pod) && pod.is_terminating() && !pod.may_run()
 }
 
 /// The hold of one member.
@@ -99,13 +99,22 @@ impl Hold<'_> {
     }
 
     /// Lets the member start. Returns the pod that was held, if there was one.
-    ///
-    /// An undo removes only what its own run has set: a finalizer of an earlier run may keep a
-    /// former primary down.
     pub(in crate::execute) async fn release(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
         let Some(pod) = self.pod().await? else {
             return Ok(None);
         };
+        let was_held = self.remove_from(&pod).await?;
+        Ok(was_held.then_some(pod))
+    }
+
+    /// Removes the hold or the fence from the pod of the member, and returns whether it had one.
+    ///
+    /// An undo removes only what its own run has set: a finalizer of an earlier run may keep a
+    /// former primary down.
+    pub(in crate::execute) async fn remove_from(
+        &self,
+        pod: &Stored<Pod>,
+    ) -> Result<bool, ClusterError> {
         let run = self.plan.original_run();
         let is_undo = *run != self.plan.id;
 
@@ -121,12 +130,18 @@ impl Hold<'_> {
             finalizers.retain(|found| found != finalizer);
             annotations[finalizer] = Value::Null;
         }
-        if finalizers == pod.finalizers() {
-            return Ok(None);
+        let has_own_label = pod.label(FENCE_LABEL) == Some(run.0.as_str());
+        if finalizers == pod.finalizers() && !has_own_label {
+            return Ok(false);
         }
-        let patch = json!({"metadata": {"finalizers": finalizers, "annotations": annotations}});
-        self.pods().patch_unchanged(&pod, patch).await?;
-        Ok(Some(pod))
+
+        let mut patch = json!({"metadata": {"finalizers": finalizers, "annotations": annotations}});
+        if has_own_label {
+            // This run has made a fence of an earlier hold, which becomes a plain hold again.
+            patch["metadata"]["labels"] = json!({FENCE_LABEL: null});
+        }
+        self.pods().patch_unchanged(pod, patch).await?;
+        Ok(true)
     }
 
     /// Watches for the pod that directly follows one that is about to disappear; `None` if it does
@@ -156,7 +171,7 @@ impl Hold<'_> {
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if it belongs to no StatefulSet of the plan.
-    pub(super) async fn pod(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
+    pub(in crate::execute) async fn pod(&self) -> Result<Option<Stored<Pod>>, ClusterError> {
         super::statefulset::member_pod(self.cluster, self.plan, self.member.as_str()).await
     }
 

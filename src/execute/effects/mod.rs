@@ -22,7 +22,8 @@ pub(super) mod hold;
 pub(super) mod labels;
 pub(super) mod migrate;
 pub(crate) mod network_policies;
-pub(super) mod nodes;
+pub(super) mod next_pod;
+pub(crate) mod nodes;
 pub(crate) mod pod_template;
 pub(crate) mod recreate;
 pub(super) mod replacement;
@@ -35,14 +36,13 @@ pub(crate) mod volume_snapshots;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use crate::cluster::{Cluster, ClusterError};
-use crate::model::{Namespace, Requirement, Selector};
+use crate::cluster::{Cluster, ClusterError, NamedBy, Ownership};
+use crate::model::{Requirement, Selector};
 use crate::phrase::Text;
-use crate::plan::Permission;
+use crate::plan::Plan;
 
 /// Whether a stage is done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,26 +54,22 @@ pub(super) enum StageProgress {
     CopyOutdated(Text),
 }
 
-/// Whether the user has a permission that an effect needs.
-pub(crate) async fn is_allowed(
-    cluster: &Cluster,
-    namespace: &Namespace,
-    permission: &Permission,
-) -> Result<bool, ClusterError> {
-    // With a namespace, a RoleBinding would count for objects that are in none.
-    let namespace = if permission.is_cluster_scoped() {
-        ""
+/// The PVs and nodes that the effects of a plan may use.
+pub(super) fn ownership<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Ownership<'a> {
+    let named_by = if plan.is_foreign() {
+        NamedBy::ForeignJournal
     } else {
-        namespace.as_str()
+        NamedBy::User
     };
-    let attributes = json!({
-        "namespace": namespace, "verb": permission.verb, "group": permission.group,
-        "resource": permission.resource, "subresource": permission.subresource,
-    });
-    let review = cluster
-        .review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}}))
-        .await?;
-    Ok(review.status.as_ref().is_some_and(|status| status.allowed))
+    let workload = &plan.workload;
+    let sets = plan.statefulsets().map(|set| &set.uid).collect();
+    Ownership::new(
+        cluster,
+        &workload.namespace,
+        workload.name.as_str(),
+        sets,
+        named_by,
+    )
 }
 
 /// Whether a selector matches these labels. A missing one matches all.

@@ -1,16 +1,100 @@
 //! Keeps pods off a node: cordons and taints.
 
+use itertools::Itertools;
 use k8s_openapi::api::core::v1::{Node, Taint};
 use serde_json::{Value, json};
 
-use super::elements;
-use crate::cluster::{Cluster, ClusterError, RequestMode, Stored};
-use crate::model::{Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
-use crate::plan::ObjectRef;
+use super::{elements, ownership};
+use crate::cluster::{Cluster, ClusterError, NodeChange, RequestMode, Stored};
+use crate::model::{OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
+use crate::plan::{Goal, NodeUse, ObjectRef, Plan, Touch};
 
 /// The value that the Kubernetes documentation uses for the out-of-service taint.
 /// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
 const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
+
+/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the
+/// return of its member.
+pub(super) const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
+
+/// Lists the nodes at which a foreign run would stop, by the proofs that its writes require.
+pub(crate) async fn unproven(
+    cluster: &Cluster,
+    plan: &Plan,
+    touches: &[Touch<'_>],
+) -> Result<Vec<String>, ClusterError> {
+    let mut checked = Vec::new();
+    let mut found = Vec::new();
+    for &touch in touches {
+        let Touch::Node(name, usage) = touch else {
+            continue;
+        };
+        // The copy pod of an earlier step is the proof by then.
+        let follows_pod =
+            usage == NodeUse::Reserve && checked.contains(&Touch::Node(name, NodeUse::Schedule));
+        if follows_pod || checked.contains(&touch) {
+            continue;
+        }
+
+        checked.push(touch);
+        match is_proven(cluster, plan, name, usage).await {
+            // An effect applies only to its planned uid, so a deleted node needs no proof.
+            Ok(true) | Err(ClusterError::NotFound(_)) => {}
+            Ok(false) | Err(ClusterError::Forbidden { .. } | ClusterError::Blocked(_)) => {
+                found.push(touch.to_string());
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found.into_iter().unique().collect())
+}
+
+/// Whether a use of a node is permitted, or needs no write any more.
+async fn is_proven(
+    cluster: &Cluster,
+    plan: &Plan,
+    name: &str,
+    usage: NodeUse<'_>,
+) -> Result<bool, ClusterError> {
+    let ownership = ownership(cluster, plan);
+    let nodes = cluster.cluster_scoped::<Node>();
+    match usage {
+        NodeUse::Mention => Ok(true),
+        NodeUse::ReturnToService(member) => {
+            let node = nodes.get(name).await?;
+            let change = NodeChange::ReturnToService(member.as_str());
+            Ok(!node.taints().iter().any(is_out_of_service)
+                || ownership.may_change(&node, change).await?)
+        }
+        NodeUse::Change | NodeUse::Uncordon | NodeUse::Schedule | NodeUse::Reserve
+            if ownership.may_run_on(name).await? =>
+        {
+            Ok(true)
+        }
+        NodeUse::Change => {
+            // The read fails for a deleted node, which needs no proof.
+            nodes.get(name).await?;
+            Ok(false)
+        }
+        NodeUse::Uncordon => {
+            let node = nodes.get(name).await?;
+            let is_done = !node.is_cordoned() && node.annotation(UNCORDONED_BY).is_none();
+            Ok(is_done || ownership.may_change(&node, NodeChange::Uncordon).await?)
+        }
+        NodeUse::Schedule => ownership.require_tolerated(name).await.map(|()| true),
+        NodeUse::Reserve => {
+            let node = nodes.get(name).await?;
+            let key = plan.original_run().relocation_taint();
+            ownership
+                .may_change(&node, NodeChange::RemoveTaint(&key))
+                .await
+        }
+    }
+}
+
+fn is_out_of_service(taint: &Taint) -> bool {
+    taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute"
+}
 
 /// Cordons or uncordons a node.
 ///
@@ -19,11 +103,13 @@ const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
 /// another user has cordoned.
 pub(in crate::execute) async fn cordon(
     cluster: &Cluster,
+    plan: &Plan,
     node: &ObjectRef,
     cordoned: bool,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
-    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let ownership = ownership(cluster, plan).with_mode(mode);
+    let nodes = cluster.cluster_scoped::<Node>();
     let found = nodes.get_same(&node.name, &node.uid).await?;
     match (found.is_cordoned(), cordoned) {
         (true, true) => Err(ClusterError::Conflict(format!(
@@ -31,34 +117,43 @@ pub(in crate::execute) async fn cordon(
             node.name
         ))),
         (false, false) => Ok(()),
-        (true, false) | (false, true) => nodes
-            .patch_unchanged(
-                &found,
-                json!({"spec": {"unschedulable": cordoned.then_some(true)}}),
-            )
-            .await
-            .map(drop),
+        (true, false) => {
+            let owned = ownership.node(&found, NodeChange::Uncordon).await?;
+            owned.patch(json!({"spec": {"unschedulable": null}})).await
+        }
+        (false, true) => {
+            let owned = ownership.node(&found, NodeChange::Cordon).await?;
+            let patch = json!({"spec": {"unschedulable": true}});
+            // The cordon of a drain belongs to none of its databases.
+            if matches!(plan.goal, Goal::Migrate { .. }) {
+                owned.patch_as_database(patch).await
+            } else {
+                owned.patch(patch).await
+            }
+        }
     }
 }
 
-/// Adds or removes a `NoSchedule` taint.
+/// Adds or removes the `NoSchedule` taint with which a migration reserves a node.
 pub(in crate::execute) async fn set_taint(
     cluster: &Cluster,
+    plan: &Plan,
     node: &ObjectRef,
-    key: &str,
-    value: &str,
     add: bool,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
-    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let ownership = ownership(cluster, plan).with_mode(mode);
+    let nodes = cluster.cluster_scoped::<Node>();
     let found = match nodes.get_same(&node.name, &node.uid).await {
         // The taint was deleted with its node.
         Err(ClusterError::NotFound(_)) if !add => return Ok(()),
         found => found?,
     };
 
+    let key = plan.original_run().relocation_taint();
+    let value = ownership.taint_value();
     // With another value, the taint belongs to another StatefulSet.
-    let is_own = |taint: &Taint| taint.key == key && taint.value.as_deref() == Some(value);
+    let is_own = |taint: &Taint| taint.key == key && taint.value.as_ref() == Some(&value);
     if found.taints().iter().any(is_own) == add {
         return Ok(());
     }
@@ -73,10 +168,13 @@ pub(in crate::execute) async fn set_taint(
     if add {
         taints.push(json!({"key": key, "value": value, "effect": "NoSchedule"}));
     }
-    nodes
-        .patch_unchanged(&found, json!({"spec": {"taints": taints}}))
-        .await
-        .map(drop)
+    let change = if add {
+        NodeChange::AddTaint
+    } else {
+        NodeChange::RemoveTaint(&key)
+    };
+    let patch = json!({"spec": {"taints": taints}});
+    ownership.node(&found, change).await?.patch(patch).await
 }
 
 /// Adds the out-of-service taint to a node for a member, or removes it. Labels on the node record
@@ -86,16 +184,15 @@ pub(in crate::execute) async fn set_taint(
 /// [`ClusterError::Conflict`] if the node is ready, or another user or controller added the taint.
 pub(in crate::execute) async fn set_out_of_service(
     cluster: &Cluster,
+    plan: &Plan,
     node: &ObjectRef,
     add: bool,
-    namespace: &Namespace,
     member: &PodName,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
-    let nodes = cluster.cluster_scoped::<Node>().with_mode(mode);
+    let ownership = ownership(cluster, plan).with_mode(mode);
+    let nodes = cluster.cluster_scoped::<Node>();
     let found = nodes.get_same(&node.name, &node.uid).await?;
-    let is_out_of_service =
-        |taint: &Taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute";
     let has_taint = found.taints().iter().any(is_out_of_service);
     if add && has_taint {
         let message = format!(
@@ -125,17 +222,17 @@ pub(in crate::execute) async fn set_out_of_service(
 
     let [namespace_label, pod_label] = OUT_OF_SERVICE_LABELS;
     let labels = if add {
-        json!({namespace_label: namespace, pod_label: member})
+        json!({namespace_label: plan.workload.namespace, pod_label: member})
     } else {
         json!({namespace_label: null, pod_label: null})
     };
-    nodes
-        .patch_unchanged(
-            &found,
-            json!({"metadata": {"labels": labels}, "spec": {"taints": taints}}),
-        )
-        .await
-        .map(drop)
+    let change = if add {
+        NodeChange::AddTaint
+    } else {
+        NodeChange::ReturnToService(member.as_str())
+    };
+    let patch = json!({"metadata": {"labels": labels}, "spec": {"taints": taints}});
+    ownership.node(&found, change).await?.patch(patch).await
 }
 
 /// The other taints of a node, as JSON: a patch replaces the whole list.

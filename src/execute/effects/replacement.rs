@@ -23,14 +23,14 @@ use super::binding::{
 };
 use super::fence::Fence;
 use super::hold::{Hold, is_held_down};
-use super::{StageProgress, nodes, pick};
+use super::{StageProgress, elements, nodes, pick};
 use crate::cluster::{ClusterError, Pv, Pvc, RequestMode, Stored};
 use crate::model::{
     DATA_SINCE_ANNOTATION, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, OUT_OF_SERVICE_TAINT,
     POSITION_ANNOTATION, PVC_PROTECTION, Uid, copy_claim_name, parse_quantity,
 };
 use crate::phrase::{kubectl, text};
-use crate::plan::{BoundVolume, ObjectRef, Rebinding, VolumeChoice};
+use crate::plan::{BoundVolume, ObjectRef, Plan, Rebinding, VolumeChoice};
 
 /// The fields of a PVC that its replacement gets.
 const CLAIM_FIELDS: &[&str] = &[
@@ -113,7 +113,7 @@ impl Assignment {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum IfNotHeld {
     Refuse,
-    /// The user has given up those writes.
+    /// The user has accepted the loss of those writes.
     Evict,
     /// The same on the way back from an exchange, which must not wait for a PDB.
     Delete,
@@ -135,7 +135,11 @@ impl Replacement<'_> {
         mut assignments: Vec<Assignment>,
     ) -> Result<StageProgress, ClusterError> {
         for assignment in &assignments {
-            self.require_own(assignment)?;
+            self.bindings()
+                .ownership()
+                .volume(&assignment.volume)
+                .await?;
+            self.require_planned_claim(assignment)?;
         }
 
         // A PVC that another user has deleted may disappear at any moment.
@@ -187,8 +191,8 @@ impl Replacement<'_> {
         Ok(StageProgress::Done)
     }
 
-    /// The reference in a PV proves whose it is: the owner of a namespace cannot write it.
-    fn require_own(&self, assignment: &Assignment) -> Result<(), ClusterError> {
+    /// Refuses a volume that another user has given to a PVC outside the plan.
+    fn require_planned_claim(&self, assignment: &Assignment) -> Result<(), ClusterError> {
         let volume = &assignment.volume;
         let owner = member_claim(volume);
         let plan = self.hold.plan;
@@ -198,7 +202,7 @@ impl Replacement<'_> {
         let is_of_database = owner == assignment.name()
             || owner == copy_claim_name(assignment.name())
             || exchanged.any(|claim| claim.name == owner);
-        if is_of_database && self.bindings().is_in_namespace(volume) {
+        if is_of_database {
             return Ok(());
         }
         Err(ClusterError::Conflict(format!(
@@ -269,7 +273,7 @@ impl Replacement<'_> {
         Ok(StageProgress::Waiting(text!("{member} is terminating")))
     }
 
-    /// Says what a terminating pod waits for.
+    /// The reason why a pod is still terminating.
     async fn termination(&self, pod: &Stored<Pod>) -> Result<StageProgress, ClusterError> {
         let member = self.hold.member;
         let node = pod.node().unwrap_or("no node");
@@ -314,10 +318,12 @@ impl Replacement<'_> {
     async fn await_users(&self, assignments: &[Assignment]) -> Result<StageProgress, ClusterError> {
         let pods = self.hold.pods().list().await?;
         let in_use = |pod: &Stored<Pod>, claim: &str| {
-            Ok(StageProgress::Waiting(text!(
-                "pod/{} uses pvc/{claim}",
-                pod.name()
-            )))
+            let why = text!("pod/{} uses pvc/{claim}", pod.name());
+            if self.waits_for(pod) {
+                Ok(StageProgress::Waiting(why))
+            } else {
+                Err(ClusterError::Blocked(why))
+            }
         };
 
         for assignment in assignments
@@ -349,8 +355,19 @@ impl Replacement<'_> {
         Ok(StageProgress::Done)
     }
 
-    /// A pod that keeps a PVC from being replaced. The reader of a migration is idle by then, and a
-    /// backup that was lost with the node of the primary must not block a failover.
+    /// Writes do not wait for a foreign pod that may run for hours: the run fails, and the primary
+    /// returns to its own volumes. An undo and a failover have no such alternative.
+    fn waits_for(&self, user: &Stored<Pod>) -> bool {
+        let Hold { plan, member, .. } = self.hold;
+        let is_undo = *plan.original_run() != plan.id;
+        if is_undo || plan.restarted_primary() != Some(member) {
+            return true;
+        }
+        user.is_terminating() || plan.statefulsets().any(|set| user.is_owned_by(&set.uid))
+    }
+
+    /// A pod that keeps a PVC from being replaced. A backup that was lost with the node of the
+    /// primary must not block a failover.
     async fn user_of<'p>(
         &self,
         claim: &str,
@@ -358,10 +375,9 @@ impl Replacement<'_> {
     ) -> Result<Option<&'p Stored<Pod>>, ClusterError> {
         for pod in pods
             .iter()
-            .filter(|pod| pod.may_run() && pod.uses_claim(claim))
+            .filter(|pod| blocks_replacement(pod, claim, self.hold.plan))
         {
-            let is_reader = pod.label(HELPER_LABEL).is_some() && pod.name().ends_with("-source");
-            if !is_reader && !nodes::is_down(self.hold.cluster, pod.node()).await? {
+            if !nodes::is_down(self.hold.cluster, pod.node()).await? {
                 return Ok(Some(pod));
             }
         }
@@ -377,11 +393,7 @@ impl Replacement<'_> {
         let mut patch = temporary_reservation(volume, assignment.name());
         patch["metadata"]["annotations"][NEXT_CLAIM] =
             json!(assignment.manifest.json().to_string());
-        assignment.volume = self
-            .bindings()
-            .volumes()
-            .patch_unchanged(volume, patch)
-            .await?;
+        assignment.volume = self.bindings().patch_volume(volume, patch).await?;
         Ok(())
     }
 
@@ -409,7 +421,11 @@ impl Replacement<'_> {
             // The controller takes it for a PVC that has lost its volume, and never binds it.
             manifest["metadata"]["annotations"][BIND_COMPLETED] = json!("yes");
         }
-        match self.bindings().claims().create(&manifest).await {
+        match self
+            .bindings()
+            .create_claim(&assignment.volume, manifest)
+            .await
+        {
             Ok(created) => {
                 assignment.claim = Some(created);
                 Ok(StageProgress::Done)
@@ -496,7 +512,7 @@ impl Replacement<'_> {
     fn bindings(&self) -> Bindings<'_> {
         Bindings {
             cluster: self.hold.cluster,
-            workload: &self.hold.plan.workload,
+            plan: self.hold.plan,
         }
     }
 }
@@ -507,11 +523,11 @@ pub(in crate::execute) async fn rebind(
     rebinding: &Rebinding,
 ) -> Result<StageProgress, ClusterError> {
     let is_way_back = rebinding.source == rebinding.member;
-    let gives_up_writes =
+    let discards_writes =
         is_way_back && (rebinding.fenced || hold.plan.volume == Some(VolumeChoice::Old));
     let replacement = Replacement {
         hold,
-        if_not_held: if gives_up_writes {
+        if_not_held: if discards_writes {
             IfNotHeld::Delete
         } else {
             IfNotHeld::Refuse
@@ -548,6 +564,29 @@ pub(in crate::execute) async fn rebind(
     replacement
         .advance(hold.pod().await?.as_ref(), assignments)
         .await
+}
+
+/// Whether a pod keeps a PVC from being replaced, as long as its node is up.
+///
+/// The reader of a migration does not, even if its run was abandoned: it cannot write, and is idle
+/// by then.
+pub(in crate::execute) fn blocks_replacement(pod: &Stored<Pod>, claim: &str, plan: &Plan) -> bool {
+    let is_reader = pod.label(HELPER_LABEL).is_some()
+        && plan.statefulsets().any(|set| pod.is_owned_by(&set.uid))
+        && mounts_read_only(&pod.json()["spec"], claim);
+    pod.may_mount(claim) && !is_reader
+}
+
+fn mounts_read_only(spec: &Value, claim: &str) -> bool {
+    let names: Vec<&Value> = elements(&spec["volumes"])
+        .filter(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
+        .map(|volume| &volume["name"])
+        .collect();
+    elements(&spec["containers"])
+        .chain(elements(&spec["initContainers"]))
+        .flat_map(|container| elements(&container["volumeMounts"]))
+        .filter(|mount| names.contains(&&mount["name"]))
+        .all(|mount| mount["readOnly"] == true)
 }
 
 /// The PVC of this name for which a volume is reserved.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition, PodSpec, ResourceQuota,
+    Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition, PodSpec,
     ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -13,11 +13,10 @@ use serde_json::{Value, json};
 use super::rollout::{self, require_observed};
 use super::{StageProgress, recreate, remove, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
-use crate::model::{ContainerName, Namespace, PodName, REVISION_LABEL, is_same_quantity};
-use crate::phrase::{quantity, text};
+use crate::model::{ContainerName, PodName, REVISION_LABEL, is_same_quantity};
+use crate::phrase::{Quote, quantity, text};
 use crate::plan::{Plan, ResizeEffect, Resources, WorkloadRef};
-use crate::planner::{ContainerSizes, Quota};
-use crate::wire::parse_bytes;
+use crate::planner::ContainerSizes;
 
 /// Does the next part of an effect.
 pub(in crate::execute) async fn advance(
@@ -66,37 +65,6 @@ pub(in crate::execute) async fn advance(
             to,
         } => resize_template(cluster, set, container, from, to, mode).await,
     }
-}
-
-/// Reads the limits of a namespace for the sum of its PVCs.
-pub(crate) async fn storage_quotas(
-    cluster: &Cluster,
-    namespace: &Namespace,
-) -> Result<Vec<Quota>, ClusterError> {
-    let mut quotas = Vec::new();
-    for quota in cluster
-        .namespaced::<ResourceQuota>(namespace)
-        .list()
-        .await?
-    {
-        let Some(status) = &quota.status else {
-            continue;
-        };
-        let read = |(key, hard): (&String, &Quantity)| {
-            let class = key
-                .strip_suffix("requests.storage")?
-                .strip_suffix(".storageclass.storage.k8s.io/");
-            let used = parse_bytes(&status.used.as_ref()?.get(key)?.0)?;
-            let free_bytes = parse_bytes(&hard.0)?.saturating_sub(used);
-            Some(Quota {
-                name: quota.name().to_owned(),
-                class: class.map(str::to_owned),
-                free_bytes,
-            })
-        };
-        quotas.extend(status.hard.iter().flatten().filter_map(read));
-    }
-    Ok(quotas)
 }
 
 /// Reads the requests and limits of a container in the template and in each pod.
@@ -177,7 +145,9 @@ async fn resize_pod(
         .conditions()
         .iter()
         .find(|condition| condition.type_.starts_with("PodResize"));
-    let message = condition.and_then(|condition| condition.message.as_deref());
+    let message = condition
+        .and_then(|condition| condition.message.as_deref())
+        .map(Quote::new);
     // The condition of an earlier request stays until the kubelet has seen this one.
     let is_current =
         |condition: &PodCondition| condition.observed_generation == pod.metadata.generation;
@@ -191,7 +161,10 @@ async fn resize_pod(
                 message.unwrap_or_default()
             )))
         }
-        _ => waiting(message.unwrap_or("its kubelet has not reported the new values")),
+        _ => match message {
+            Some(message) => waiting(&message.to_string()),
+            None => waiting("its kubelet has not reported the new values"),
+        },
     }
 }
 

@@ -1,10 +1,10 @@
 //! Routes clients to another member: by the selector of a Service, by a label of the pods, or by
 //! the addresses of a Service without selector.
 
-use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::{Metadata, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -109,7 +109,9 @@ pub(in crate::execute) async fn replace_endpoint(
     }
 }
 
-async fn replace_in<K: Metadata<Ty = ObjectMeta> + DeserializeOwned>(
+async fn replace_in<
+    K: Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope> + DeserializeOwned,
+>(
     lists: Api<'_, K>,
     list: &AddressList,
     from: &[&EndpointTarget],

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::StageProgress;
 use super::labels::label_claim;
 use super::replacement::replacement_claim;
-use crate::cluster::{Cluster, ClusterError, Pvc, RequestMode};
+use crate::cluster::{Cluster, ClusterError, Confined, Pvc, RequestMode};
 use crate::model::HELPER_LABEL;
-use crate::phrase::text;
+use crate::phrase::{Quote, text};
 use crate::plan::{ObjectRef, Plan, RunId, WorkloadRef};
 
 const GROUP: &str = "snapshot.storage.k8s.io";
@@ -64,6 +64,8 @@ struct SnapshotStatus {
 struct SnapshotError {
     message: Option<String>,
 }
+
+impl Confined for VolumeSnapshot {}
 
 impl Resource for VolumeSnapshot {
     const API_VERSION: &str = API_VERSION;
@@ -138,7 +140,9 @@ pub(in crate::execute) async fn create(
                 .error
                 .as_ref()
                 .and_then(|error| error.message.as_ref());
-            let error = error.map(|why| format!(": {why}")).unwrap_or_default();
+            let error = error
+                .map(|why| format!(": {}", Quote::new(why)))
+                .unwrap_or_default();
             progress = StageProgress::Waiting(text!("volumesnapshot/{name} is not ready{error}"));
         }
     }

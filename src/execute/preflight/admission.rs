@@ -12,18 +12,16 @@ use super::needs::{Creation, Demand, Kind, Need, Request};
 use super::objects::{Objects, name_of};
 use super::remaining::Weight;
 use crate::cluster::RequestMode::DryRun;
-use crate::cluster::{Api, Cluster, ClusterError, Pv};
+use crate::cluster::{Api, Cause, Cluster, ClusterError, NamedBy, Ownership, Pv};
 use crate::engines;
 use crate::execute::effects::binding::temporary_reservation;
 use crate::execute::effects::migrate::Migration;
 use crate::execute::effects::{
-    fence, helper, labels, nodes, replacement, resize, rollout, routing, statefulset,
+    fence, helper, labels, nodes, ownership, replacement, resize, rollout, routing, statefulset,
     volume_snapshots,
 };
-use crate::model::{
-    Objection, Rule, Snapshot, Verdict, keeper_name, labels_hint, relocation_taint_value,
-};
-use crate::phrase::{Text, clause, kubectl, quantity, text};
+use crate::model::{Objection, Rule, Snapshot, Verdict, Workload, keeper_name, labels_hint};
+use crate::phrase::{Quote, Text, kubectl, quantity, text};
 use crate::plan::{ObjectRef, Plan, Relocation, ResizeEffect};
 
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -86,14 +84,27 @@ pub(crate) async fn fence_denial(cluster: &Cluster, snapshot: &Snapshot) -> Opti
     if snapshot.are_volumes_read_only {
         return None;
     }
-    let name = unfenced_volume(snapshot)?;
-    let volumes = cluster
-        .cluster_scoped::<PersistentVolume>()
-        .with_mode(DryRun);
+    let (set, name) = unfenced_volume(snapshot)?;
+    let meta = &set.meta;
+    let ownership = Ownership::new(
+        cluster,
+        &meta.namespace,
+        &meta.name,
+        vec![&meta.uid],
+        NamedBy::User,
+    )
+    .with_mode(DryRun);
+    let volumes = cluster.cluster_scoped::<PersistentVolume>();
     let trial = async {
         let volume = volumes.get(name).await.ok()?;
         let patch = temporary_reservation(&volume, &keeper_name(volume.claim_name(), name));
-        volumes.patch(name, &patch).await.err()
+        ownership
+            .volume(&volume)
+            .await
+            .ok()?
+            .patch(patch)
+            .await
+            .err()
     };
     let error = tokio::time::timeout(ADVISORY_TIMEOUT, trial).await.ok()??;
 
@@ -103,15 +114,15 @@ pub(crate) async fn fence_denial(cluster: &Cluster, snapshot: &Snapshot) -> Opti
     }
 }
 
-/// The name of the first PV of a member that a fence would change.
-fn unfenced_volume(snapshot: &Snapshot) -> Option<&str> {
+/// The name of the first PV of a member that a fence would change, with its StatefulSet.
+fn unfenced_volume(snapshot: &Snapshot) -> Option<(&Workload, &str)> {
     for set in &snapshot.workloads {
         for ordinal in set.ordinals() {
             for (_, claim) in snapshot.own_claims(set, &set.pod_name(ordinal)) {
                 if let Some((_, volume)) = snapshot.volume_of(set, &claim)
                     && !volume.is_fenced()
                 {
-                    return Some(&volume.meta.name);
+                    return Some((set, volume.meta.name.as_str()));
                 }
             }
         }
@@ -170,7 +181,7 @@ impl Sender<'_> {
             }
             Need::Unmet(objection) => Some(Problem::Obstacle(objection.clone())),
             Need::Untestable(subject) => Some(Problem::Untestable((*subject).to_owned())),
-            Need::Takes(..) | Need::Frees(..) | Need::Room(..) => None,
+            Need::Takes(..) | Need::Grows(_) | Need::Frees(..) | Need::Room(..) => None,
         };
         Trial {
             problem,
@@ -186,7 +197,7 @@ impl Sender<'_> {
             name,
             ..
         } = request
-            && error.to_string().contains(VSPHERE_WEBHOOK)
+            && error.is_from_webhook(VSPHERE_WEBHOOK)
             && self
                 .plan
                 .steps()
@@ -208,6 +219,13 @@ impl Sender<'_> {
     async fn try_creation(&self, demand: &Demand<'_>, creation: Creation<'_>) -> Trial {
         let manifest = match retrying(|| Box::pin(self.manifest(creation))).await {
             Ok(manifest) => manifest,
+            // A taint keeps the copy pod off its node.
+            Err(ClusterError::Blocked(why)) => {
+                return Trial {
+                    problem: Some(Rule::Admission.permanent(why.without_flags()).into()),
+                    created: None,
+                };
+            }
             Err(error) => {
                 let action = demand.source.effect.to_string();
                 return Trial {
@@ -271,7 +289,7 @@ impl Sender<'_> {
 
     async fn try_next_pod(&self, manifest: &Value) -> Option<Problem> {
         let pods = self.pods();
-        let error = retrying(|| pods.create(manifest)).await.err()?;
+        let error = retrying(|| pods.dry_run_create(manifest)).await.err()?;
         if is_admitted(&error) {
             return None;
         }
@@ -343,7 +361,7 @@ impl Sender<'_> {
             Request::DeleteVolume { volume, orphaned } => {
                 let volume = self.volume(volume).await?;
                 if *orphaned {
-                    return self.volumes().delete(volume.name(), volume.uid()).await;
+                    return self.ownership().volume(&volume).await?.delete().await;
                 }
                 let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}});
                 self.patch_volume(&volume, patch).await
@@ -392,19 +410,17 @@ impl Sender<'_> {
                 routing::replace_endpoint(cluster, namespace, list, &[*from], to, DryRun).await
             }
             Request::Cordon { node, cordoned } => {
-                nodes::cordon(cluster, node, *cordoned, DryRun).await
+                nodes::cordon(cluster, self.plan, node, *cordoned, DryRun).await
             }
             Request::Taint { node, add } => {
-                let key = self.plan.original_run().relocation_taint();
-                let value = relocation_taint_value(namespace, workload.name.as_str());
-                nodes::set_taint(cluster, node, &key, &value, *add, DryRun).await
+                nodes::set_taint(cluster, self.plan, node, *add, DryRun).await
             }
             Request::OutOfService {
                 node,
                 tainted,
                 member,
             } => {
-                nodes::set_out_of_service(cluster, node, *tainted, namespace, member, DryRun).await
+                nodes::set_out_of_service(cluster, self.plan, node, *tainted, member, DryRun).await
             }
         }
     }
@@ -451,8 +467,8 @@ impl Sender<'_> {
 
     async fn create(&self, kind: Kind, manifest: &Value) -> Result<Value, ClusterError> {
         match kind {
-            Kind::Pod => Ok(self.pods().create(manifest).await?.json().clone()),
-            Kind::Pvc => Ok(self.claims().create(manifest).await?.json().clone()),
+            Kind::Pod => Ok(self.pods().dry_run_create(manifest).await?.json().clone()),
+            Kind::Pvc => Ok(self.claims().dry_run_create(manifest).await?.json().clone()),
         }
     }
 
@@ -476,10 +492,16 @@ impl Sender<'_> {
     }
 
     async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<(), ClusterError> {
-        self.volumes()
-            .patch_unchanged(volume, patch)
+        self.ownership()
+            .volume(volume)
+            .await?
+            .patch(patch)
             .await
             .map(drop)
+    }
+
+    fn ownership(&self) -> Ownership<'_> {
+        ownership(self.cluster, self.plan).with_mode(DryRun)
     }
 
     fn pods(&self) -> Api<'_, Pod> {
@@ -495,9 +517,7 @@ impl Sender<'_> {
     }
 
     fn volumes(&self) -> Api<'_, PersistentVolume> {
-        self.cluster
-            .cluster_scoped::<PersistentVolume>()
-            .with_mode(DryRun)
+        self.cluster.cluster_scoped()
     }
 }
 
@@ -543,7 +563,7 @@ fn is_admitted(error: &ClusterError) -> bool {
 fn denial(action: &str, message: &str) -> Objection {
     Rule::Admission.permanent(format!(
         "the API server refuses to {action}: {}",
-        clause(message)
+        Quote::new(message)
     ))
 }
 
@@ -558,25 +578,25 @@ fn problem_of(action: &str, error: &ClusterError) -> Problem {
         | ClusterError::NotFound(_) => Problem::Untestable(subject),
         // The step itself sends this request, so it is not optional.
         ClusterError::Forbidden { .. } => denial(action, &error.to_string()).into(),
-        ClusterError::Server { message, .. } if !error.is_transient() => {
+        ClusterError::Server { message, cause, .. } if !error.is_transient() => {
             let objection = denial(action, message);
-            if error.is_namespace_terminating() {
-                Rule::Deleting
+            match cause {
+                Some(Cause::NamespaceTerminating) => Rule::Deleting
                     .permanent("the namespace is being deleted")
-                    .into()
-            } else if message.contains("does not support dry run") {
-                Problem::Skipped(format!("{subject} ({message})"))
-            } else if message.contains(" denied ") {
-                objection.fix(EXCEPTION_HINT).into()
-            } else if message.contains("usage per") {
-                objection
+                    .into(),
+                Some(Cause::DryRunUnsupported) => {
+                    Problem::Skipped(format!("{subject} ({message})"))
+                }
+                Some(Cause::Policy) => objection.fix(EXCEPTION_HINT).into(),
+                Some(Cause::LimitRange) => objection
                     .requirement(
                         "the LimitRanges of the namespace must allow the objects that are created \
                          again",
                     )
-                    .into()
-            } else {
-                objection.into()
+                    .into(),
+                Some(Cause::Quota | Cause::WebhookDown | Cause::ServerStarting) | None => {
+                    objection.into()
+                }
             }
         }
         ClusterError::Server { .. }

@@ -22,18 +22,19 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use itertools::Itertools;
 
-use super::effects::is_allowed;
 use super::effects::migrate::sub_path_note;
 use crate::cluster::{Cluster, ClusterError};
+use crate::collect::is_allowed;
 use crate::journal::Journals;
 use crate::model::{Objection, Rule};
 use crate::phrase::Text;
 use crate::plan::{Permission, Plan};
 pub(crate) use admission::fence_denial;
 use objects::Objects;
+pub(super) use objects::Set;
 pub(crate) use remaining::Remaining;
-pub(super) use remaining::checkpoint;
-use remaining::{Upcoming, Weight, ends_outage};
+use remaining::{Upcoming, Weight};
+pub(super) use remaining::{checkpoint, checks_volume_users};
 
 /// The preflight of one or more runs of a database.
 pub(crate) struct Preflight<'a> {
@@ -92,7 +93,7 @@ impl Problem {
     /// A failed read of the preflight. Unlike a failed dry run, it does not show that a step would
     /// fail, so it must not prolong an outage.
     fn unread(plan: &Plan, subject: &str, error: &ClusterError) -> Self {
-        if ends_outage(plan) {
+        if plan.goal.ends_outage() {
             return Self::Skipped(format!("{subject} ({error})"));
         }
         Self::unanswered(subject, error)
@@ -131,6 +132,26 @@ fn lack_of(permissions: &[Permission]) -> Option<Objection> {
     }
     let names = permissions.iter().join(", ");
     Some(Rule::Condition.permanent(format!("missing permission to {names}")))
+}
+
+/// The other pods that use the PVCs which the steps replace. This part of the preflight sends no
+/// dry run, so it is fast enough for a pause.
+pub(super) async fn volume_users(
+    cluster: &Cluster,
+    run: Remaining<'_>,
+) -> Result<Vec<Objection>, ClusterError> {
+    let effects = run.effects();
+    let objects = Objects::read(cluster, run.plan, &effects).await?;
+    let mut demands = needs::of(&effects, &objects);
+    demands.retain(|demand| matches!(demand.need, needs::Need::EndOfUse(..)));
+
+    let mut outcome = Outcome::default();
+    for trial in Box::pin(admission::try_all(cluster, &objects, &demands)).await {
+        if let Some(problem) = trial.problem {
+            outcome.add(problem, Weight::Required);
+        }
+    }
+    Ok(outcome.into_objections())
 }
 
 impl Preflight<'_> {
@@ -192,6 +213,12 @@ impl Preflight<'_> {
                 let weight = needed.entry(key).or_insert(upcoming.weight);
                 *weight = upcoming.weight.max(*weight);
             }
+        }
+        // The StatefulSet controller usually creates the pod itself.
+        for run in self.runs.iter().filter(|run| run.may_create_pod()) {
+            let permission = Permission::new("create", "", "pods");
+            let key = (permission, run.plan.workload.namespace.clone());
+            needed.entry(key).or_insert(Weight::Advisory);
         }
         if let Some(journals) = self.journals {
             for permission in journals.permissions() {

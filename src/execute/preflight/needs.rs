@@ -6,11 +6,12 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::objects::{Objects, check_finalizers, foreign_finalizers};
-use super::remaining::{Upcoming, Weight, ends_outage, stops_replica};
+use super::remaining::{Upcoming, Weight, stops_replica};
 use crate::cluster::{Pvc, Stored};
 use crate::execute::effects::migrate::{Side, toleration};
 use crate::execute::effects::{elements, hold};
-use crate::model::{AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule};
+use crate::model::{AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule, keeper_name};
+use crate::phrase::quantity;
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, HelperPod, NewVolume, ObjectRef, Plan, Rebinding,
     RecreateStage, RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef,
@@ -36,6 +37,8 @@ pub(super) enum Need<'a> {
     NextPod(Value),
     /// The quotas must have room for an object that the StatefulSet controller creates.
     Takes(Kind, Value),
+    /// The quotas must have room for the growth of a PVC to this manifest.
+    Grows(Value),
     /// The object with this name no longer counts, for quotas and for its node.
     Frees(Kind, String),
     /// A node must have room for this pod.
@@ -504,6 +507,15 @@ impl<'a> Needs<'a> {
 
     fn resize(&mut self, effect: &'a ResizeEffect) {
         self.request(Request::Resize(effect));
+        if let ResizeEffect::Claims { claims, bytes } = effect {
+            for planned in claims {
+                if let Some(claim) = self.objects.claim(&planned.name) {
+                    let mut grown = claim.json().clone();
+                    grown["spec"]["resources"]["requests"]["storage"] = json!(quantity(*bytes));
+                    self.add(Need::Grows(grown));
+                }
+            }
+        }
         if !matches!(effect, ResizeEffect::Recreate(RecreateStage::Replace, _)) {
             return;
         }
@@ -523,7 +535,7 @@ impl<'a> Needs<'a> {
     fn removable_pod(&mut self, member: &str) {
         let plan = self.source.plan;
         // A failover or a repair relies on the fences of earlier runs.
-        if is_kept_down(plan, member) || ends_outage(plan) {
+        if is_kept_down(plan, member) || plan.goal.ends_outage() {
             return;
         }
         if let Some(objection) = self.objects.check_not_held(member) {
@@ -554,7 +566,7 @@ impl<'a> Needs<'a> {
 
             // The fence force-deletes a terminating pod, and puts the finalizer on the next one.
             let pod = self.objects.pod(member.as_str());
-            if pod.is_none_or(|pod| pod.is_terminating() && !hold::is_held(pod)) {
+            if pod.is_none_or(|pod| pod.is_terminating() && !hold::is_held_or_fenced(pod)) {
                 self.next_pod(member.as_str());
             }
         }
@@ -601,14 +613,18 @@ impl<'a> Needs<'a> {
             let objects = self.objects;
             for claim in &objects.claims {
                 if claim.volume_name() == rebound.to.name && claim.name() != name.as_str() {
-                    for pod in objects.other_users(claim.name(), rebinding.source.as_str()) {
+                    for pod in objects.other_users(
+                        claim.name(),
+                        rebinding.source.as_str(),
+                        self.source.plan,
+                    ) {
                         self.add(Need::EndOfUse(pod, claim.name()));
                     }
                 }
             }
 
             // In a failover, the fence of the failed primary has asked for this keeper already.
-            if rebinding.fenced && !ends_outage(self.source.plan) {
+            if rebinding.fenced && !self.source.plan.goal.ends_outage() {
                 self.keeper(name, &rebound.to, Weight::Advisory);
             }
         }
@@ -629,7 +645,7 @@ impl<'a> Needs<'a> {
         if let Some(objection) = check_finalizers(old) {
             self.add(Need::Unmet(Box::new(objection)));
         }
-        for pod in self.objects.other_users(name, member) {
+        for pod in self.objects.other_users(name, member, self.source.plan) {
             self.add(Need::EndOfUse(pod, name));
         }
 
@@ -644,6 +660,18 @@ impl<'a> Needs<'a> {
     }
 
     fn prepare(&mut self, relocation: &'a Relocation) {
+        // If a quota is full, the keepers of a fenced member make room for its new volumes.
+        for relocated in &relocation.claims {
+            let keeper = keeper_name(&relocated.claim.name, &relocated.volume.name);
+            let is_unused = self
+                .objects
+                .other_users(&keeper, relocation.member.as_str(), self.source.plan)
+                .is_empty();
+            if relocation.was_fenced && relocated.has_volume() && is_unused {
+                self.add(Need::Frees(Kind::Pvc, keeper));
+            }
+        }
+
         for relocated in &relocation.claims {
             if let Some(old) = self.objects.claim(&relocated.claim.name) {
                 self.add(Need::Creation(Creation::CopyClaim {
@@ -722,7 +750,7 @@ impl<'a> Needs<'a> {
     fn start(&mut self, member: &str, place: Place<'a>) {
         // After a failover, clients need only the new primary.
         let plan = self.source.plan;
-        if ends_outage(plan)
+        if plan.goal.ends_outage()
             && plan
                 .goal
                 .new_primary()

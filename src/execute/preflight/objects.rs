@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use super::remaining::Upcoming;
 use crate::analyze::POD_NAME_LABEL;
 use crate::cluster::{Cluster, ClusterError, Pvc, Stored};
+use crate::execute::effects::replacement::blocks_replacement;
 use crate::execute::effects::{elements, rollout};
 use crate::model::{
-    FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Namespace, Objection, PVC_PROTECTION,
-    REVISION_LABEL, Rule,
+    FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, Namespace, Objection,
+    PVC_PROTECTION, REVISION_LABEL, Rule, is_terminal_phase,
 };
 use crate::phrase::{kubectl, list, text};
 use crate::plan::{Effect, Plan};
@@ -32,7 +33,7 @@ pub(super) struct Objects {
 }
 
 /// A StatefulSet, with the template and the revision that its next pods get.
-pub(super) struct Set {
+pub(in crate::execute) struct Set {
     pub(super) stored: Stored<StatefulSet>,
     template: Value,
     revision: String,
@@ -134,12 +135,14 @@ impl Objects {
     pub(super) fn check_not_held(&self, member: &str) -> Option<Objection> {
         let pod = self.pod(member)?;
         let set = self.set_of(member)?.stored.name();
-        if pod.has_finalizer(FENCE_FINALIZER) {
+        let is_held = pod.has_finalizer(HOLD_FINALIZER);
+        // The label turns a hold into a fence, which `cleanup` does not end.
+        if pod.has_finalizer(FENCE_FINALIZER) || (is_held && pod.label(FENCE_LABEL).is_some()) {
             let status = kubectl("stateful status {} -n {}", &[&set, &self.namespace]);
             let objection = Rule::Held.permanent(format!("pod/{member} is fenced"));
             return Some(objection.fix(text!("{} shows how to end the fence", status)));
         }
-        if pod.has_finalizer(HOLD_FINALIZER) {
+        if is_held {
             let cleanup = kubectl("stateful cleanup {} -n {}", &[&set, &self.namespace]);
             let objection =
                 Rule::Held.permanent(format!("pod/{member} is held by an abandoned run"));
@@ -149,19 +152,25 @@ impl Objects {
     }
 
     /// The pods that would keep a PVC in use after its member has stopped.
-    pub(super) fn other_users(&self, claim: &str, member: &str) -> Vec<&Stored<Pod>> {
-        let is_foreign =
-            |pod: &Stored<Pod>| pod.name() != member && pod.label(HELPER_LABEL).is_none();
+    pub(super) fn other_users(&self, claim: &str, member: &str, plan: &Plan) -> Vec<&Stored<Pod>> {
+        let mut stopped = vec![member];
+        for step in plan.steps() {
+            if let Effect::DeleteHelperPod { helper, .. } = &step.effect {
+                stopped.push(helper.as_str());
+            }
+        }
         self.pods
             .iter()
-            .filter(|pod| is_foreign(pod) && pod.may_run() && pod.uses_claim(claim))
+            .filter(|pod| !stopped.contains(&pod.name()) && blocks_replacement(pod, claim, plan))
             .collect()
     }
 
     pub(super) fn objection_to_user(&self, pod: &Stored<Pod>, claim: &str) -> Objection {
         let name = pod.name();
         let delete = kubectl("delete pod {} -n {}", &[&name, &self.namespace]);
-        let fix = if let Some(owner) = pod.owners().first() {
+        let fix = if let Some(owner) = pod.owners().first()
+            && pod.label(HELPER_LABEL).is_none()
+        {
             // Its controller would replace a deleted pod.
             text!(
                 "wait until that pod has ended, or stop its {} {}",
@@ -179,32 +188,35 @@ impl Objects {
 }
 
 impl Set {
+    pub(in crate::execute) fn current(stored: Stored<StatefulSet>) -> Self {
+        Self {
+            template: stored.json()["spec"]["template"].clone(),
+            revision: stored.update_revision().to_owned(),
+            stored,
+        }
+    }
+
     async fn read(
         cluster: &Cluster,
         stored: Stored<StatefulSet>,
         effects: &[Upcoming<'_>],
     ) -> Result<Self, ClusterError> {
-        let mut template = stored.json()["spec"]["template"].clone();
-        let mut revision = stored.update_revision().to_owned();
+        let mut next = Self::current(stored);
 
-        // A rollout may go back to an earlier template because the current one is not admitted.
+        // A rollout may restore an earlier template because the current one is not admitted.
         for upcoming in effects {
             if let Effect::SetTemplate { set, to, .. } = upcoming.effect
-                && set.uid.as_str() == stored.uid()
+                && set.uid.as_str() == next.stored.uid()
                 && !upcoming.is_way_back
             {
                 let revisions = rollout::revisions(cluster, set).await?;
                 if let Some(earlier) = revisions.into_iter().find(|found| found.name == *to) {
-                    template = earlier.template;
-                    revision = earlier.name;
+                    next.template = earlier.template;
+                    next.revision = earlier.name;
                 }
             }
         }
-        Ok(Self {
-            stored,
-            template,
-            revision,
-        })
+        Ok(next)
     }
 
     /// The name of a member, counted from the first ordinal.
@@ -224,7 +236,7 @@ impl Set {
 
     /// The pod that the StatefulSet controller sends to the API server for a member.
     /// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#pod-identity>
-    pub(super) fn next_pod(&self, member: &str) -> Value {
+    pub(in crate::execute) fn next_pod(&self, member: &str) -> Value {
         let mut spec = self.template["spec"].clone();
         let mut volumes = Vec::new();
         for (claim, template) in self.claim_templates(member) {
@@ -292,10 +304,9 @@ pub(super) fn name_of(object: &Value) -> &str {
 }
 
 pub(super) fn has_ended(pod: &Value) -> bool {
-    matches!(
-        pod["status"]["phase"].as_str(),
-        Some("Succeeded" | "Failed")
-    )
+    pod["status"]["phase"]
+        .as_str()
+        .is_some_and(is_terminal_phase)
 }
 
 /// The PVCs of a pod.

@@ -35,6 +35,8 @@ pub(super) enum Entry {
         /// See [`optional_keeper`].
         keeps: Option<String>,
     },
+    /// A PVC gets the size of this manifest.
+    Grow(Value, Weight),
     Delete(Kind, String),
 }
 
@@ -53,6 +55,7 @@ impl Entry {
         match &demand.need {
             Need::Creation(creation) => Some(create(creation.kind(), created?)),
             Need::Takes(kind, object) => Some(create(*kind, object.clone())),
+            Need::Grows(claim) => Some(Self::Grow(claim.clone(), demand.weight)),
             Need::Frees(kind, name) => Some(Self::Delete(*kind, name.clone())),
             Need::Change(..)
             | Need::NextPod(_)
@@ -74,7 +77,7 @@ pub(super) async fn check(
     entries: &[Entry],
 ) -> Vec<(Problem, Weight)> {
     let weights = entries.iter().filter_map(|entry| match entry {
-        Entry::Create { weight, .. } => Some(*weight),
+        Entry::Create { weight, .. } | Entry::Grow(_, weight) => Some(*weight),
         Entry::Delete(..) => None,
     });
     let Some(weight) = weights.max() else {
@@ -350,6 +353,14 @@ impl<'a> Ledger<'a> {
         for entry in entries {
             match entry {
                 Entry::Delete(kind, name) => self.delete(*kind, name),
+                Entry::Grow(claim, weight) => {
+                    let Err(excess) = self.put(Kind::Pvc, claim) else {
+                        continue;
+                    };
+                    let why = self.tolerate(excess, *weight)?;
+                    let name = name_of(claim);
+                    warnings.push(Rule::Quota.transient(format!("pvc/{name} cannot grow: {why}")));
+                }
                 Entry::Create {
                     kind,
                     object,
@@ -359,13 +370,7 @@ impl<'a> Ledger<'a> {
                     let Err(excess) = self.create(*kind, object) else {
                         continue;
                     };
-                    if *weight == Weight::Required {
-                        return Err(excess);
-                    }
-                    let Limit {
-                        quota, resource, ..
-                    } = &self.limits[excess.index];
-                    let why = format!("resourcequota/{quota} is full ({resource})");
+                    let why = self.tolerate(excess, *weight)?;
                     let name = name_of(object);
                     warnings.push(match keeps {
                         Some(volume) => without_keeper(volume, &why),
@@ -377,6 +382,17 @@ impl<'a> Ledger<'a> {
             }
         }
         Ok(warnings)
+    }
+
+    /// The reason for the warning about an advisory entry. Fails for a required one.
+    fn tolerate(&self, excess: Excess, weight: Weight) -> Result<String, Excess> {
+        if weight == Weight::Required {
+            return Err(excess);
+        }
+        let Limit {
+            quota, resource, ..
+        } = &self.limits[excess.index];
+        Ok(format!("resourcequota/{quota} is full ({resource})"))
     }
 
     /// The limits that must be raised. A raised limit may admit a keeper PVC that takes the new
@@ -391,12 +407,23 @@ impl<'a> Ledger<'a> {
     }
 
     fn create(&mut self, kind: Kind, object: &'a Value) -> Result<(), Excess> {
-        let key = (kind, name_of(object));
-        if self.objects.contains_key(&key) {
+        if self.objects.contains_key(&(kind, name_of(object))) {
             return Ok(());
         }
+        self.put(kind, object)
+    }
+
+    /// Adds or updates an object. Like the API server, it charges an update only for its increase.
+    fn put(&mut self, kind: Kind, object: &'a Value) -> Result<(), Excess> {
+        let key = (kind, name_of(object));
+        let previous = self.objects.get(&key).copied();
+        let increase = |limit: &Limit| {
+            let before = previous.map_or(0, |previous| limit.amount_of(kind, previous));
+            limit.amount_of(kind, object).saturating_sub(before)
+        };
+
         for (index, limit) in self.limits.iter().enumerate() {
-            let amount = limit.amount_of(kind, object);
+            let amount = increase(limit);
             let total = limit.used.saturating_add(amount);
             if amount > 0 && total > limit.needed {
                 return Err(Excess { index, total });
@@ -404,7 +431,7 @@ impl<'a> Ledger<'a> {
         }
 
         for limit in &mut self.limits {
-            limit.used = limit.used.saturating_add(limit.amount_of(kind, object));
+            limit.used = limit.used.saturating_add(increase(limit));
         }
         self.objects.insert(key, object);
         Ok(())
@@ -483,5 +510,11 @@ mod tests {
             let pod = json!({"spec": {"priorityClassName": class}});
             assert_eq!(limits[0].amount_of(Kind::Pod, &pod), amount);
         }
+    }
+
+    #[test]
+    fn a_pvc_can_grow_although_there_are_too_many() {
+        let growth = Entry::Grow(named("data"), Weight::Required);
+        assert_eq!(needed("2", &[growth]), None);
     }
 }

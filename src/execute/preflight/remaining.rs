@@ -64,7 +64,7 @@ impl<'p> Remaining<'p> {
             plan.goal,
             Goal::Undo { .. } | Goal::Resize(_) | Goal::ScaleUp { .. } | Goal::ScaleDown { .. }
         );
-        let weight = if has_stopped || is_half_done || ends_outage(plan) {
+        let weight = if has_stopped || is_half_done || plan.goal.ends_outage() {
             Weight::Advisory
         } else {
             Weight::Required
@@ -80,7 +80,7 @@ impl<'p> Remaining<'p> {
     /// The undo of a run. It can be refused only if that run has left no member down.
     pub(crate) fn of_undo(undo: &'p Plan, run: &Run) -> Self {
         let may_have_left_down = run.status() != RunStatus::Finished
-            || ends_outage(&run.plan)
+            || run.plan.goal.ends_outage()
             || matches!(run.plan.goal, Goal::ScaleDown { .. });
         let weight = if may_have_left_down {
             Weight::Advisory
@@ -95,6 +95,10 @@ impl<'p> Remaining<'p> {
         }
     }
 
+    pub(super) fn may_create_pod(&self) -> bool {
+        self.plan.pod_created_from(self.first).is_some()
+    }
+
     /// Whether any obstacle can refuse these steps.
     pub(crate) fn can_be_refused(&self) -> bool {
         self.weight == Weight::Required
@@ -102,14 +106,14 @@ impl<'p> Remaining<'p> {
 
     /// Whether these steps are refused if the preflight itself fails.
     pub(crate) fn needs_answers(&self) -> bool {
-        self.can_be_refused() && !ends_outage(self.plan)
+        self.can_be_refused() && !self.plan.goal.ends_outage()
     }
 
     /// Whether this is a new run that starts a pause, which an undo may have to end.
     pub(super) fn needs_undo_journal(&self) -> bool {
         !self.has_journal
             && self.plan.has_pause()
-            && !ends_outage(self.plan)
+            && !self.plan.goal.ends_outage()
             && !matches!(self.plan.goal, Goal::Undo { .. })
     }
 
@@ -119,7 +123,7 @@ impl<'p> Remaining<'p> {
         let mut effects = Vec::new();
         let mut way_back = Vec::new();
         for (index, step) in plan.steps().enumerate().skip(self.first) {
-            let weight = if ends_outage(plan) && !precedes_writes(plan, index, &step.effect) {
+            let weight = if plan.goal.ends_outage() && !precedes_writes(plan, index, &step.effect) {
                 Weight::Advisory
             } else {
                 self.weight
@@ -137,7 +141,7 @@ impl<'p> Remaining<'p> {
         }
 
         // An undo is never undone, and the way back from a failover leads to its outage.
-        if ends_outage(plan) || matches!(plan.goal, Goal::Undo { .. }) {
+        if plan.goal.ends_outage() || matches!(plan.goal, Goal::Undo { .. }) {
             return effects;
         }
         for (steps, phase) in plan.numbered_phases() {
@@ -155,18 +159,6 @@ impl<'p> Remaining<'p> {
         }
         effects
     }
-}
-
-/// Whether a plan is a failover, a repair or a recovery.
-pub(super) fn ends_outage(plan: &Plan) -> bool {
-    matches!(
-        plan.goal,
-        Goal::Promote { failover: true, .. }
-            | Goal::Promote { from: None, .. }
-            | Goal::Exchange { failover: true, .. }
-            | Goal::ReadPositions
-            | Goal::Recover { .. }
-    )
 }
 
 /// Whether a plan restarts or moves one member, and does not take it for the primary.
@@ -190,7 +182,7 @@ pub(super) fn stops_replica(plan: &Plan) -> bool {
     })
 }
 
-/// Whether clients can write only after a step of a plan that [`ends_outage`].
+/// Whether clients can write only after a step of a plan that ends an outage.
 fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
     let rejoining = plan.span(|phase| phase.on_failure == OnFailure::Conclude);
     if rejoining.is_some_and(|steps| index >= *steps.start()) {
@@ -226,7 +218,7 @@ fn first_stop(plan: &Plan) -> Option<usize> {
 /// The step before which the executor repeats the preflight: the last one at which the run can end
 /// without harm. `None` if the plan stops nothing, or if an outage has begun before it.
 pub(in crate::execute) fn checkpoint(plan: &Plan) -> Option<usize> {
-    if ends_outage(plan) || matches!(plan.goal, Goal::Undo { .. }) {
+    if plan.goal.ends_outage() || matches!(plan.goal, Goal::Undo { .. }) {
         return None;
     }
 
@@ -245,4 +237,23 @@ pub(in crate::execute) fn checkpoint(plan: &Plan) -> Option<usize> {
         index = index.min(*batch.start());
     }
     Some(index)
+}
+
+/// Whether the executor looks for other users of the PVCs before a step of a switchover by
+/// exchange. After its point of no return, such a pod costs a rebuild of the candidate.
+pub(in crate::execute) fn checks_volume_users(plan: &Plan, index: usize) -> bool {
+    let Goal::Exchange {
+        primary,
+        failover: false,
+        ..
+    } = &plan.goal
+    else {
+        return false;
+    };
+    if plan.point_of_no_return() == Some(index) {
+        // An undo that needs an override would leave writes down.
+        return plan.phases.iter().all(|phase| phase.undo.risks.is_empty());
+    }
+    let effect = plan.step(index).map(|step| &step.effect);
+    matches!(effect, Some(Effect::DeletePod { pod, .. }) if pod.name == primary.0)
 }

@@ -15,7 +15,8 @@ use crate::analyze::Criteria;
 use crate::model::{
     Known, Measure, Objection, ObjectionKind, Pod, Probe, Resource, Snapshot, Verdict,
 };
-use crate::plan::{Check, ObjectRef, Plan, RequiredReads};
+use crate::phrase::Quote;
+use crate::plan::{Check, EngineCheck, ObjectRef, Plan, RequiredReads, is_word};
 pub(super) use member::{has_rejoined, is_ready};
 #[cfg(test)]
 pub(super) use roles::is_not_replaced;
@@ -111,7 +112,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
             None => situation.with_answers_except(&plan.unreachable, |answers| {
-                situation.engine.judge(check, answers)
+                quote_stored_parameters(situation.engine.judge(check, answers), check, plan)
             }),
         },
         Check::Unless { exception, .. }
@@ -152,6 +153,20 @@ fn situation_of<'a>(plan: &'a Plan, snapshot: &'a Snapshot) -> Option<Situation<
         plan.container.as_deref(),
         &criteria(plan),
     )
+}
+
+/// The reason of an engine may repeat the parameters of its check, which a journal can choose.
+fn quote_stored_parameters(mut verdict: Verdict, check: &EngineCheck, plan: &Plan) -> Verdict {
+    if let Verdict::Fails(objection) = &mut verdict
+        && plan.is_foreign()
+        && !check.params.values().all(|value| is_word(value))
+    {
+        objection.reason = format!("{} fails: {}", check.code, Quote::brief(&objection.reason));
+        objection.rule.text().clone_into(&mut objection.requirement);
+        objection.detail = None;
+        objection.fix = None;
+    }
+    verdict
 }
 
 fn criteria(plan: &Plan) -> Criteria {

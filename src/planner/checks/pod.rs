@@ -7,6 +7,7 @@ use crate::model::{
     FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Known, NodeName, Outcome, Phase, Pod, PodName,
     Resource, Snapshot, Verdict,
 };
+use crate::phrase::Quote;
 use crate::plan::{HelperIs, ObjectRef, Plan, PodIs, RequiredReads, RunId};
 use crate::planner::Situation;
 
@@ -341,7 +342,7 @@ fn is_reattached(
     let Some(node) = &pod.node else {
         let scheduled = pod
             .condition("PodScheduled")
-            .map(|condition| condition.message.as_str());
+            .map(|condition| &condition.message);
         return Verdict::not_yet(format!(
             "{name} is not scheduled yet{}",
             in_parentheses(scheduled)
@@ -392,7 +393,7 @@ fn is_attachment_moved(
     };
     let name = &volume.name;
     if let Some(old) = attachment_on(&from.name) {
-        let detail = in_parentheses(old.problem.as_deref());
+        let detail = in_parentheses(old.problem.as_ref());
         return Verdict::not_yet(if old.meta.deleting.is_some() {
             format!("pv/{name} is being detached from {}{detail}", from.name)
         } else {
@@ -407,7 +408,7 @@ fn is_attachment_moved(
         Some(new) if new.attached => Verdict::Holds,
         Some(new) => Verdict::not_yet(format!(
             "pv/{name} is being attached to {to}{}",
-            in_parentheses(new.problem.as_deref())
+            in_parentheses(new.problem.as_ref())
         )),
         None => Verdict::not_yet(format!("pv/{name} is not attached to {to} yet")),
     }
@@ -421,18 +422,20 @@ fn is_ready_on(pod: &Pod, node: &NodeName) -> Verdict {
         .container_states
         .iter()
         .find_map(|state| match &state.now {
-            Phase::Waiting { reason, .. } => Some(reason.as_str()),
-            Phase::Running { .. } | Phase::Ended(_) | Phase::Unknown => None,
+            Phase::Waiting { reason, .. } if !reason.is_empty() => Some(format!(" ({reason})")),
+            Phase::Waiting { .. } | Phase::Running { .. } | Phase::Ended(_) | Phase::Unknown => {
+                None
+            }
         });
     Verdict::not_yet(format!(
         "{} is starting on {node}{}",
         pod.meta.name,
-        in_parentheses(waiting)
+        waiting.unwrap_or_default()
     ))
 }
 
 /// A reported reason in parentheses, if there is one.
-fn in_parentheses(detail: Option<&str>) -> String {
+fn in_parentheses(detail: Option<&Quote>) -> String {
     detail
         .filter(|detail| !detail.is_empty())
         .map(|detail| format!(" ({detail})"))
@@ -464,12 +467,14 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         .container_states
         .iter()
         .find_map(|state| match &state.now {
-            Phase::Ended(end) => Some(match Outcome::of_script(&end.message, &end.message) {
-                Outcome::Done(why)
-                | Outcome::Again(why)
-                | Outcome::Failed(why)
-                | Outcome::Unknown(why) => why,
-            }),
+            Phase::Ended(end) => Some(
+                match Outcome::of_script(end.message.unmarked(), end.message.unmarked()) {
+                    Outcome::Done(why)
+                    | Outcome::Again(why)
+                    | Outcome::Failed(why)
+                    | Outcome::Unknown(why) => why,
+                },
+            ),
             Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => None,
         });
 
@@ -477,7 +482,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         "Succeeded" => Verdict::Holds,
         "Failed" => Verdict::broken(format!(
             "helper pod {name} failed: {}",
-            message.unwrap_or_default()
+            Quote::from(message.unwrap_or_default())
         )),
         phase => Verdict::not_yet(format!("helper pod {name} has not finished yet ({phase})")),
     }

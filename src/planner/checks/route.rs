@@ -1,5 +1,6 @@
 //! Checks of the Services that lead to the members.
 
+use crate::analyze::selects_labels;
 use crate::model::{AddressList, PodName, Resource, Verdict};
 use crate::plan::{ObjectRef, RequiredReads, RouteIs};
 use crate::planner::Situation;
@@ -11,6 +12,7 @@ pub(super) fn describe(is: &RouteIs) -> String {
             format!("service/{} selects {value}", service.name)
         }
         RouteIs::Addressing { service, to, .. } => format!("service/{service} points to {to}"),
+        RouteIs::Reaching { service, member } => format!("service/{service} leads to {member}"),
         RouteIs::Avoiding(member) => format!("no Service sends writes to {member}"),
     }
 }
@@ -19,6 +21,12 @@ pub(super) fn reads(is: &RouteIs) -> RequiredReads {
     match is {
         RouteIs::Selecting { .. } | RouteIs::Avoiding(_) => RequiredReads {
             services: true,
+            ..RequiredReads::default()
+        },
+        RouteIs::Reaching { .. } => RequiredReads {
+            pods: true,
+            services: true,
+            endpoints: true,
             ..RequiredReads::default()
         },
         RouteIs::Addressing { .. } => RequiredReads {
@@ -42,6 +50,7 @@ pub(super) fn judge(situation: &Situation<'_>, is: &RouteIs) -> Verdict {
             to,
             not,
         } => service_points_to(situation, service, list, to, not),
+        RouteIs::Reaching { service, member } => service_reaches(situation, service, member),
         RouteIs::Avoiding(member) => no_writes_routed(situation, member),
     }
 }
@@ -111,5 +120,37 @@ fn service_points_to(
         Verdict::not_yet(format!("{list} has no addresses"))
     } else {
         Verdict::not_yet(format!("service/{service} points to {}", found.join(", ")))
+    }
+}
+
+/// Judges [`RouteIs::Reaching`].
+fn service_reaches(situation: &Situation<'_>, service: &str, member: &PodName) -> Verdict {
+    let snapshot = situation.snapshot;
+    let Some(pod) = situation.pod(member) else {
+        return Verdict::not_yet(format!("{member} has no pod"));
+    };
+    let is_selected = snapshot
+        .services
+        .iter()
+        .any(|found| found.meta.name == service && selects_labels(found, &pod.meta.labels));
+    if !is_selected || snapshot.gap(Resource::Endpoints).is_some() {
+        return Verdict::Holds;
+    }
+
+    // The endpoint of the old pod has the same name.
+    let is_listed = snapshot.endpoints.iter().any(|endpoint| {
+        endpoint.service == service
+            && endpoint.ready
+            && pod
+                .ip
+                .as_ref()
+                .is_some_and(|ip| endpoint.addresses.contains(ip))
+    });
+    if is_listed {
+        Verdict::Holds
+    } else {
+        Verdict::not_yet(format!(
+            "service/{service} has no endpoint for {member} yet"
+        ))
     }
 }

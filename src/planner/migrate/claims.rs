@@ -33,6 +33,12 @@ pub(super) fn objections(
         (true, false) => {
             vec![Rule::Fence.permanent(format!("{} is a fenced former primary", member.row.pod))]
         }
+        (false, true) if volume.is_deleted() && volume.claim.meta.deleting.is_none() => Vec::new(),
+        (false, false) if volume.is_deleted() => {
+            let reason = format!("the PV of pvc/{} was deleted", volume.claim.meta.name);
+            let rule = "a member without its PV can only be rebuilt, and only once it is down";
+            vec![Rule::Claim.permanent(reason).requirement(rule)]
+        }
         (false, _) => check_bound(volume),
     };
     if volume.is_replaced {
@@ -51,7 +57,7 @@ pub(super) fn objections(
 
 fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
     let claim = member_volume.claim;
-    let volume = member_volume.volume;
+    let volume = &member_volume.volume;
     let mut objections = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
         let state = if claim.meta.deleting.is_some() {
@@ -61,7 +67,7 @@ fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
         };
         objections.push(Rule::Claim.permanent(format!("pvc/{} is {state}", claim.meta.name)));
     }
-    if volume.phase != "Bound" {
+    if volume.phase != "Bound" && !member_volume.is_deleted() {
         objections
             .push(Rule::Volume.permanent(format!("pv/{} is {}", volume.meta.name, volume.phase)));
     }
@@ -233,7 +239,7 @@ fn check_not_shared(
     let others = situation.snapshot.pods.iter().filter(|pod| {
         pod.meta.namespace == volume.claim.meta.namespace
             && pod.meta.uid != member.pod.uid
-            && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
+            && !pod.has_ended()
             && !pod.meta.labels.contains_key(HELPER_LABEL)
             && pod.claims.iter().any(|(_, claim)| claim.0 == *name)
     });

@@ -194,7 +194,8 @@ fn release(
         // The primary of an exchange comes before its candidate.
         if may_be_primary && starts_primary {
             plan.notes.push(text!(
-                "{member} stays held: its data may have been promoted, so it needs a `rebuild`"
+                "{member} stays held: its data may have been promoted; afterwards see {}",
+                situation.command("status", "")
             ));
             continue;
         }
@@ -202,35 +203,54 @@ fn release(
             starts_primary = true;
             step.requires
                 .push(Check::Roles(RolesHave::NoSuccessorOf(member.clone())));
-            if let Some(other) = situation
-                .topology
-                .primaries()
-                .find(|other| other.pod != member)
-            {
-                let rebuild = kubectl(
-                    "stateful rebuild {} -n {}",
-                    &[&member, situation.namespace()],
-                );
-                let reason = format!(
-                    "{} is the primary, and {member} may start as a second one",
-                    other.pod
-                );
-                objections.push(
-                    Rule::Fence
-                        .permanent(reason)
-                        .fix(text!("keep its volume, and give it a new one: {}", rebuild)),
-                );
-            }
+            objections.extend(check_only_primary(situation, request, &member));
         }
         steps.push(step);
     }
-    if !objections.is_empty() {
-        return Err(Refusal {
-            operation: format!("{}, cleanup", situation.display()),
-            objections,
-        });
-    }
+
+    let refused = |objections| Refusal {
+        operation: format!("{}, cleanup", situation.display()),
+        objections,
+    };
+    plan.accepted = request.overrides.accept(objections).map_err(refused)?;
     Ok(plan.with_phases([Phase::of(steps)]))
+}
+
+/// Refuses to start a possible primary while another member is the primary, or may start as one.
+fn check_only_primary(
+    situation: &Situation<'_>,
+    request: &Cleanup,
+    member: &PodName,
+) -> Option<Objection> {
+    let topology = &situation.topology;
+    if let Some(other) = topology.primaries().find(|other| other.pod != *member) {
+        let rebuild = kubectl(
+            "stateful rebuild {} -n {}",
+            &[member, situation.namespace()],
+        );
+        let reason = format!(
+            "{} is the primary, and {member} may start as a second one",
+            other.pod
+        );
+        return Some(
+            Rule::Fence
+                .permanent(reason)
+                .fix(text!("keep its volume, and give it a new one: {}", rebuild)),
+        );
+    }
+
+    // An earlier cleanup may have released another possible primary, which does not respond yet.
+    let may_be_starting = |other: &&PodName| {
+        situation.row_of(other).is_some_and(|row| row.wanted)
+            && !topology.has_role(other)
+            && !situation.is_kept_down_by_pod(other)
+            && !situation.is_fenced(other)
+    };
+    let other = request.stopped_primaries.iter().find(may_be_starting)?;
+    let reason = format!("{other} does not respond, and may start as a primary beside {member}");
+    Some(Rule::NotPromoted.unknown(reason).fix(format!(
+        "wait for {other}, or make sure that it is a replica"
+    )))
 }
 
 /// The old volumes of a member. A volume is left out if an earlier cleanup has passed it to its

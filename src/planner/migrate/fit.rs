@@ -158,7 +158,7 @@ fn volume_conflicts(
             .snapshot
             .volumes
             .iter()
-            .find(|volume| Some(volume.name()) == claim.volume)?;
+            .find(|volume| volume.belongs_to(claim))?;
         let nodes = volume_nodes_hint(volume, node)?;
         Some(format!(
             "cannot use pv/{} of pvc/{}, which is pinned to {nodes}",
@@ -199,7 +199,7 @@ fn volume_conflicts(
 fn driver<'s>(
     situation: &'s Situation<'_>,
     member: &MemberVolumes<'s>,
-    volume: &MemberVolume<'s>,
+    volume: &'s MemberVolume<'_>,
 ) -> Option<&'s str> {
     match member.attachment(situation, volume) {
         Some(attachment) => Some(&attachment.driver),

@@ -25,7 +25,7 @@ use jiff::Timestamp;
 
 use super::objections::node_off_unconfirmed;
 use super::promote::pod_fence;
-use super::{Refusal, Situation};
+use super::{Refusal, START_SECONDS, START_TIMEOUT, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
 pub use crate::plan::Strategy;
@@ -44,12 +44,6 @@ pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
-
-/// Timeout for a member to become ready, in seconds.
-const START_SECONDS: u64 = 600;
-
-/// [`START_SECONDS`] as a step timeout.
-const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
 
 /// A request for a migration.
 #[derive(Clone, Debug)]
@@ -203,6 +197,10 @@ pub fn migrate(
         ..situation.plan(id, now, goal, accepted)
     }
     .with_phases(phases);
+    let may_be_primary = !is_rebuild && no_other_primary(situation, &member).is_some();
+    if may_be_primary && super::hold::may_wait_for_lower_ordinal(situation, pod_name, None) {
+        plan.may_create_pod = Some(pod_name.clone());
+    }
     for step in plan.steps_mut() {
         // The undo must remove the copy and the taint even if the member was scaled away, and never
         // becomes ready.

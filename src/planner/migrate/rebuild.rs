@@ -207,8 +207,11 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
         .member(name)
         .is_some_and(|member| member.receiving == Some(Known::Value(true)));
     let is_older = |own: &&MemberVolume<'_>| {
+        if own.is_deleted() {
+            return false;
+        }
         let mut sources = source_claims(situation, name);
-        let fenced_at = match situation.unused_since(own.volume) {
+        let fenced_at = match situation.unused_since(&own.volume) {
             Some(since) if own.volume.is_fenced() => since,
             Some(_) | None => return !is_replicating && own.claim.predates(sources),
         };
@@ -340,7 +343,7 @@ pub(super) fn plan_rebuild(
     let is_local = member
         .volumes
         .iter()
-        .any(|own| situation.pinned_node(own.volume).is_some());
+        .any(|own| situation.pinned_node(&own.volume).is_some());
     let mut to = relocation.required_node();
     if to.is_none() && is_local {
         to = Some(target.name());
@@ -435,7 +438,8 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
 
-    if !relocation.was_fenced && !situation.is_kept_down_by_pod(pod) {
+    // A member whose PVs were all deleted cannot start either.
+    if !relocation.was_fenced && !situation.is_kept_down_by_pod(pod) && !volumes.is_empty() {
         stop.push(fence::set_fence(pod, &volumes, true));
     }
     if let Some(found) = situation.pod(pod)
@@ -476,7 +480,11 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
             why: why.into(),
         },
     );
-    let claims: Vec<_> = volumes.into_iter().map(|volume| volume.claim).collect();
+    let claims: Vec<_> = relocation
+        .claims
+        .iter()
+        .map(|relocated| relocated.claim.clone())
+        .collect();
     swap.ensures.push(Check::Member(
         pod.clone(),
         MemberIs::ScheduledOn {
@@ -653,8 +661,16 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
     let volumes: Vec<String> = relocation
         .claims
         .iter()
+        .filter(|relocated| relocated.has_volume())
         .map(|relocated| format!("pv/{}", relocated.volume.name))
         .collect();
+    if volumes.is_empty() {
+        return text!(
+            "the old PV of {} was deleted; if its disk still exists, it is not changed",
+            relocation.member
+        );
+    }
+
     let undo = kubectl(
         "stateful undo {} -n {}",
         &[&situation.workload.meta.name, situation.namespace()],

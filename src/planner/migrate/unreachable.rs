@@ -7,8 +7,8 @@ use crate::model::{
     Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict,
 };
 use crate::phrase::{kubectl, text};
-use crate::plan::ObjectRef;
-use crate::planner::Situation;
+use crate::plan::{ObjectRef, ask_for_pods_role};
+use crate::planner::{Situation, access};
 
 /// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet
 /// renews its lease every 10 s; after 40 to 50 s without renewal, Kubernetes marks the node as not
@@ -64,7 +64,8 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
             member.node.meta.name, gap.why
         );
         let rule = "all pods that the taint deletes must be known";
-        objections.push(Rule::NotRead.unknown(reason).requirement(rule));
+        let objection = Rule::NotRead.unknown(reason).requirement(rule);
+        objections.push(access::with_role(objection, gap, ask_for_pods_role()));
     }
     objections
 }
@@ -95,7 +96,8 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
             ObjectionKind::Unknown,
             format!("the last heartbeat of {name} is unknown ({})", gap.why),
             rule,
-        );
+        )
+        .map(|objection| access::with_role(objection, gap, ask_for_pods_role()));
     }
 
     let Some(since) = last_heartbeat(situation, node) else {

@@ -1,9 +1,12 @@
 //! A member with its PVCs, its PVs and its node.
 
+use std::borrow::Cow;
+
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
 use crate::model::{
-    Attachment, Claim, Node, NodeName, Objection, PodName, Resource, Rule, Snapshot, Uid, Volume,
+    Attachment, Claim, Meta, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Snapshot,
+    Uid, Volume,
 };
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::promote::fence::check_volume_exists;
@@ -29,8 +32,8 @@ pub(super) struct MemberVolumes<'a> {
     pub(super) volumes: Vec<MemberVolume<'a>>,
     /// Whether its new volumes are created on the same node.
     pub(super) stays: bool,
-    /// Whether it is rebuilt without its node: it is fenced, or that node is down. `node` is then
-    /// its target.
+    /// Whether it is rebuilt without its node: it is fenced, has lost a PV, or that node is down.
+    /// `node` is then its target.
     pub(super) is_absent: bool,
 }
 
@@ -38,13 +41,20 @@ pub(super) struct MemberVolumes<'a> {
 pub(super) struct MemberVolume<'a> {
     pub(super) template: &'a str,
     pub(super) claim: &'a Claim,
-    pub(super) volume: &'a Volume,
+    /// A [`stand_in`] if the PV was deleted.
+    pub(super) volume: Cow<'a, Volume>,
     /// The node to which the PV is pinned; `None` if other nodes can use it.
     pub(super) pinned_to: Option<String>,
     /// Whether the member gets a new volume for it.
     pub(super) is_replaced: bool,
     /// The StorageClass of the new volume.
     pub(super) class: Option<String>,
+}
+
+impl MemberVolume<'_> {
+    pub(super) fn is_deleted(&self) -> bool {
+        self.volume.meta.uid.is_empty()
+    }
 }
 
 impl<'a> MemberVolumes<'a> {
@@ -56,7 +66,9 @@ impl<'a> MemberVolumes<'a> {
     ) -> Result<Self, Objection> {
         // Without the Nodes, the member would seem to have lost its own, and to fit on no other.
         require_resources(situation.snapshot, &REQUIRED_RESOURCES)?;
-        if let Some(objection) = check_volume_exists(situation, name) {
+        if request.strategy != Strategy::Rebuild
+            && let Some(objection) = check_volume_exists(situation, name)
+        {
             return Err(objection);
         }
 
@@ -64,6 +76,7 @@ impl<'a> MemberVolumes<'a> {
         let is_absent = request.strategy == Strategy::Rebuild
             && (situation.is_fenced(name)
                 || situation.is_kept_down_by_pod(name)
+                || is_down_without_volume(situation, name)
                 || situation.node_of(name).is_some_and(is_lost));
         let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
         let adjusted = |mut member: Self| {
@@ -163,7 +176,8 @@ impl<'a> MemberVolumes<'a> {
 
         // A fenced member may have no pod: with `OrderedReady`, none is created while a lower
         // ordinal is down.
-        let future = situation.is_fenced(member).then(|| ObjectRef {
+        let cannot_start = situation.is_fenced(member) || is_down_without_volume(situation, member);
+        let future = cannot_start.then(|| ObjectRef {
             name: member.to_string(),
             uid: Uid::default(),
         });
@@ -199,15 +213,18 @@ impl<'a> MemberVolumes<'a> {
                 .iter()
                 .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
                 .and_then(|claim| {
+                    if let Some(deleted) = stand_in(snapshot, claim) {
+                        return Some((claim, Cow::Owned(deleted)));
+                    }
                     let volume = snapshot
                         .volumes
                         .iter()
-                        .find(|volume| Some(volume.name()) == claim.volume)?;
+                        .find(|volume| volume.belongs_to(claim))?;
                     let reference = volume.claim.as_ref()?;
                     if reference.uid != claim.meta.uid && !volume.is_fenced() {
                         return None;
                     }
-                    Some((claim, volume))
+                    Some((claim, Cow::Borrowed(volume)))
                 });
             let Some((claim, volume)) = bound else {
                 let reason = format!("pvc/{name} is not bound to a PV that refers to it");
@@ -216,7 +233,7 @@ impl<'a> MemberVolumes<'a> {
                     .requirement("PVC and PV must refer to each other"));
             };
 
-            let pinned_to = situation.pinned_node(volume);
+            let pinned_to = situation.pinned_node(&volume);
             let is_replaced = pinned_to.is_some();
             let class = claim.class.clone();
             volumes.push(MemberVolume {
@@ -299,6 +316,45 @@ impl<'a> MemberVolumes<'a> {
             },
         )
     }
+}
+
+/// Describes the deleted PV of a `Lost` PVC; `None` for any other PVC. It has no uid, so no step
+/// takes a later PV of that name for it.
+fn stand_in(snapshot: &Snapshot, claim: &Claim) -> Option<Volume> {
+    let name = claim.volume.as_ref()?;
+    if claim.phase != "Lost" || snapshot.volumes.iter().any(|volume| volume.name() == *name) {
+        return None;
+    }
+    let class = snapshot
+        .classes
+        .iter()
+        .find(|class| Some(&class.meta.name) == claim.class.as_ref());
+    let policy = class.map_or("Retain", |class| class.reclaim_policy.as_str());
+    Some(Volume {
+        meta: Meta {
+            name: name.to_string(),
+            ..Meta::default()
+        },
+        reclaim_policy: policy.to_owned(),
+        ..Volume::default()
+    })
+}
+
+/// Whether a member serves no clients, and no new pod of it can start because a PV was deleted.
+fn is_down_without_volume(situation: &Situation<'_>, member: &PodName) -> bool {
+    if situation.pod(member).is_some_and(Pod::is_ready) {
+        return false;
+    }
+    let snapshot = situation.snapshot;
+    for (_, name) in snapshot.own_claims(situation.workload, member) {
+        let claim = snapshot.claims.iter().find(|claim| {
+            claim.meta.namespace == *situation.namespace() && claim.meta.name == name
+        });
+        if claim.is_some_and(|claim| stand_in(snapshot, claim).is_some()) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Refuses if one of these resources could not be read.

@@ -326,7 +326,7 @@ fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objecti
     };
     let rule = "pods must not be replaced during a promotion";
     Some(Rule::Rollout.transient(reason).requirement(rule).fix(text!(
-        "finish the rollout first with {}; --to-revision goes back",
+        "finish the rollout first with {}; --to-revision rolls back",
         situation.command("rollout", "")
     )))
 }

@@ -8,8 +8,8 @@ use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names,
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{
-    AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource,
-    Rule, Service, Snapshot, Verdict,
+    AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput,
+    Recipient, Resource, Rule, Service, Snapshot, Verdict,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
@@ -86,16 +86,33 @@ impl ClientRouting {
         let situation = planning.situation;
         let test_write = situation.engine.promotion_methods().test_write?;
 
-        let host = if election::is_needed(situation)
-            && let Some(proxy) = proxy(&situation.snapshot.services, situation.workload)
-        {
-            proxy
-        } else if let Some(service) = &self.service {
-            service
-        } else {
-            primary.host.as_ref().unwrap_or(&primary.pod.name)
+        let service = self.service_for_login(situation);
+        let host = match &service {
+            Some(service) => service.host(),
+            None => primary.host.as_deref().unwrap_or(&primary.pod.name),
         };
         Some(situation.with_answers(|answers| test_write(answers, primary, host)))
+    }
+
+    /// The Service of the clients, if the password of the superuser may be sent through it.
+    fn service_for_login(&self, situation: &Situation<'_>) -> Option<Recipient> {
+        let snapshot = situation.snapshot;
+        if election::is_needed(situation)
+            && let Some(proxy) = proxy(snapshot, situation.workload)
+        {
+            return Some(proxy);
+        }
+
+        let name = self.service.as_ref()?;
+        let namespace = &situation.workload.meta.namespace;
+        let service = snapshot
+            .services
+            .iter()
+            .find(|service| service.meta.namespace == *namespace && service.meta.name == *name)?;
+        let sets = snapshot.database_of(situation.workload);
+        let members = snapshot.pods_of(&sets);
+        let is_member = |pod: &Pod| members.iter().any(|member| member.meta.uid == pod.meta.uid);
+        Recipient::service(snapshot, service, is_member)
     }
 
     /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a
@@ -151,6 +168,31 @@ impl ClientRouting {
                 (_, _) => true,
             });
     }
+}
+
+/// The checks that the Services which lead to a member now lead to its next pod.
+pub(super) fn endpoints_restored(situation: &Situation<'_>, member: &PodName) -> Vec<Check> {
+    let Some(address) = situation.pod(member).and_then(|pod| pod.ip.as_ref()) else {
+        return Vec::new();
+    };
+    let mut services = BTreeSet::new();
+    for endpoint in &situation.snapshot.endpoints {
+        if endpoint.namespace == *situation.namespace()
+            && endpoint.pod.as_ref() == Some(member)
+            && endpoint.addresses.contains(address)
+        {
+            services.insert(endpoint.service.clone());
+        }
+    }
+    services
+        .into_iter()
+        .map(|service| {
+            Check::Route(RouteIs::Reaching {
+                service,
+                member: member.clone(),
+            })
+        })
+        .collect()
 }
 
 /// The Service that leads only to a member; of several, one with a cluster IP.

@@ -6,7 +6,7 @@
 
 use std::slice;
 
-use super::clients::{ClientRouting, check_route, pod_or_template};
+use super::clients::{ClientRouting, check_route, endpoints_restored, pod_or_template};
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::volumes::VolumeExchange;
@@ -15,10 +15,10 @@ use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
 use crate::model::{Objection, PodName, Rule, UpdateStrategy};
 use crate::phrase::text;
 use crate::plan::{
-    Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo, SetHas, Step,
-    Undo, UndoRules, VolumeIs, When,
+    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo,
+    SetHas, Step, Undo, UndoRules, VolumeIs, When,
 };
-use crate::planner::{Situation, hold, pooler};
+use crate::planner::{START_TIMEOUT, Situation, hold, pooler};
 
 /// See [`Method::Exchange`](super::Method::Exchange).
 pub struct Exchange<'a> {
@@ -111,8 +111,15 @@ impl<'a> Exchange<'a> {
             Check::Pod(primary.pod.clone(), PodIs::Kept),
             candidate_runs.clone(),
         ];
-        let holds = [from, to].map(|member| hold::hold(member, Vec::new()));
-        let mut hold_both = unpromoted.with(as_long_as(&both_run, holds.to_vec()));
+        let mut hold_primary = hold::hold(from, Vec::new());
+        if hold::may_wait_for_lower_ordinal(situation, from, Some(to)) {
+            plan.may_create_pod = Some(from.clone());
+            // No later step of an undo creates the pod, so this one must wait for it.
+            let start = hold::start(from, Vec::new()).effect;
+            hold_primary.undo = Undo::by(start, AppliedWhen::Idempotent, Vec::new());
+        }
+        let holds = vec![hold_primary, hold::hold(to, Vec::new())];
+        let mut hold_both = unpromoted.with(as_long_as(&both_run, holds));
         hold_both.undo.is_first = true;
         hold_both.undo.requires.push(only_primaries([from, to]));
 
@@ -174,11 +181,16 @@ impl<'a> Exchange<'a> {
         );
 
         take_over.steps.extend(clients.after_restart.clone());
+        // For clients, the pause ends only when their Services have the new pod.
+        if let Some(last) = take_over.steps.last_mut() {
+            last.ensures.extend(endpoints_restored(situation, from));
+            last.timeout = last.timeout.max(START_TIMEOUT);
+        }
 
         // Give the candidate the volumes of the old primary. The step does not wait for its pod: a
         // replica may only become ready through the later steps of the engine.
         let mut rebind = volumes.rebind(to, volumes.delay.is_some());
-        rebind.timeout = fence::START_TIMEOUT;
+        rebind.timeout = START_TIMEOUT;
         let mut attach = Promoted::new(from, [to], &[]).phase([hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
 
@@ -194,7 +206,7 @@ impl<'a> Exchange<'a> {
                 first
                     .requires
                     .insert(0, Check::Member(to.clone(), MemberIs::NotFailing));
-                first.timeout = fence::START_TIMEOUT;
+                first.timeout = START_TIMEOUT;
             }
             attach.steps.extend(as_long_as(
                 &[Check::Member(to.clone(), MemberIs::InRange)],
@@ -238,7 +250,7 @@ fn check_next_revision(situation: &Situation<'_>, primary: &PodName) -> Option<O
             ))
             .requirement("the primary must be known to start again")
             .fix(text!(
-                "finish the rollout first with {}; --to-revision goes back",
+                "finish the rollout first with {}; --to-revision rolls back",
                 situation.command("rollout", "")
             )),
     )
@@ -280,7 +292,7 @@ pub(super) fn take_over(
         .ensures
         .push(Check::Pod(candidate_pod.clone(), PodIs::Stopped));
     stop_candidate.ensures.extend(primary_stopped);
-    stop_candidate.timeout = stop_candidate.timeout.max(fence::START_TIMEOUT);
+    stop_candidate.timeout = stop_candidate.timeout.max(START_TIMEOUT);
 
     let is_ready =
         [MemberIs::NotFailing, MemberIs::Ready].map(|is| Check::Member(primary.clone(), is));
@@ -311,7 +323,7 @@ fn way_back(
     let undo = Undo::NotNeeded {
         why: "it changes nothing".to_owned(),
     };
-    let mut check = Step::idempotent(Effect::Wait { description }, undo, fence::START_TIMEOUT);
+    let mut check = Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT);
     check.requires.push(only_primaries([primary, candidate]));
     check
         .requires
@@ -351,7 +363,7 @@ fn fenced_next_pod(situation: &Situation<'_>, pod: &ObjectRef) -> Vec<Step> {
     fence
         .requires
         .push(Check::Member(member.clone(), MemberIs::HeldDown));
-    fence.timeout = fence::START_TIMEOUT;
+    fence.timeout = START_TIMEOUT;
 
     let mut release = hold::release(&member);
     release.ensures = vec![
@@ -425,7 +437,7 @@ pub(super) fn why_primary_stays(
     // A start script that sets roles makes the first ordinal the primary. If another member has
     // that role, there is no such script.
     let set = situation.set_of(primary.as_str());
-    if *primary == set.pod_name(set.first_ordinal) {
+    if is_first_ordinal(situation, primary) {
         let members = situation
             .database
             .rows

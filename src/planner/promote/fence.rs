@@ -5,19 +5,16 @@ use super::failed_primary::{locate, unresponsive, why_stop_is_unconfirmed};
 use super::{Planning, clients, pod_fence};
 use crate::engine::{AcceptedLoss, FailedPrimary, Rejoin, Unreplicated};
 use crate::model::{Known, NodeName, Objection, PodManagement, PodName, Resource, Rule, Verdict};
-use crate::phrase::{CommandLine, kubectl, text};
+use crate::phrase::{kubectl, text};
 use crate::plan::{
     AppliedWhen, BoundVolume, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef,
     OnFailure, Phase, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::migrate::check_other_copies;
-use crate::planner::{Situation, access, helper};
+use crate::planner::{START_TIMEOUT, Situation, access, helper};
 
 /// Timeout of one request.
 pub(super) const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
-
-/// Timeout for a member to start again. Its volumes may have to be attached to another node.
-pub(super) const START_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Time for a kubelet to stop a pod after its grace period, in seconds.
 const POD_STOP_SECONDS: u64 = 120;
@@ -359,31 +356,24 @@ pub(in crate::planner) fn check_volume_exists(
     }
     let claim = situation.fenced_claim_without_volume(member)?;
     let objection = Rule::Claim
-        .permanent(format!("the PV of pvc/{} was deleted", claim.meta.name))
+        .permanent(format!(
+            "the PV of pvc/{} was deleted, or belongs to another PVC",
+            claim.meta.name
+        ))
         .requirement(format!("{member} needs a volume"));
 
-    // An empty member may start as a primary, so it must get neither clients nor replicas.
+    // A rebuild would be refused.
     if check_other_copies(situation, member).is_some()
         || clients::no_writes_routed(situation, member) != Verdict::Holds
     {
         return Some(objection);
     }
 
-    let mut commands = Vec::new();
-    for (_, name) in situation.set_of(member.as_str()).claims_of(member) {
-        commands.push(kubectl(
-            "delete pvc {} --wait=false -n {}",
-            &[&name, situation.namespace()],
-        ));
-    }
-    if situation.pod(member).is_some() {
-        commands.push(situation.force_deletion(member).line());
-    }
-    Some(objection.fix(text!(
-        "{} starts {member} on an empty volume; then check that it has joined, because its \
-         template may make it a second primary",
-        commands.into_iter().collect::<CommandLine>()
-    )))
+    let rebuild = kubectl(
+        "stateful rebuild {} -n {}",
+        &[member, situation.namespace()],
+    );
+    Some(objection.fix(text!("give it a new one with {}", rebuild)))
 }
 
 /// Whether the pod of a fenced primary could start now.

@@ -29,6 +29,8 @@ mod transfer;
 mod two_primaries;
 pub(super) mod volumes;
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 pub use self::candidates::{Candidate, candidates, no_replica};
@@ -48,8 +50,8 @@ pub struct Promote {
     pub expected: Option<PodName>,
     /// The member that the latest run has promoted, according to the journals.
     pub last_promoted: Option<PodName>,
-    /// The latest run that has fenced a member, according to the journals.
-    pub last_fencing: Option<Run>,
+    /// For each member, the latest run that has fenced it, according to the journals.
+    pub last_fencing: BTreeMap<PodName, Run>,
     /// An abandoned promotion, which may have left temporary settings for a repair to remove.
     pub abandoned: Option<Run>,
     /// Whether nobody types the confirmations of the plan (`--yes`).

@@ -190,7 +190,7 @@ pub(super) fn engine_request<'a>(
         restart_is_safe: is_safe_restart_recorded(situation, &from),
         replace_pod,
         restart_backoff,
-        proxy: proxy(&situation.snapshot.services, situation.workload).map(str::to_owned),
+        proxy: proxy(situation.snapshot, situation.workload),
     })
 }
 

@@ -4,7 +4,7 @@
 use super::failed_primary::unresponsive;
 use super::fence::{awaited_member, set_fence};
 use crate::engine::FailedPrimary;
-use crate::model::{FENCE_FINALIZER, Objection, PodName, Rule};
+use crate::model::{FENCE_FINALIZER, Objection, Pod, PodName, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Step, Undo};
 use crate::planner::{Situation, access};
@@ -52,9 +52,12 @@ pub(super) fn notes(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Te
         return Vec::new();
     }
     let member = &failed.pod;
+    let finalizer = situation
+        .pod(member)
+        .map_or(FENCE_FINALIZER, Pod::fence_finalizer);
     let mut notes = vec![text!(
-        "the fence is the finalizer {FENCE_FINALIZER} on pod/{member}: if anybody removes it, \
-         {member} starts as a second primary; until it rejoins, draining its node and deleting the \
+        "the fence is the finalizer {finalizer} on pod/{member}: if anybody removes it, {member} \
+         starts as a second primary; until it rejoins, draining its node and deleting the \
          namespace wait for that pod"
     )];
     if needs_next_pod(situation, failed) && situation.pod(member).is_some() {

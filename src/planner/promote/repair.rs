@@ -158,8 +158,8 @@ impl Repair {
             found.extend(role_reset::check_roles_last(situation, members));
         }
 
-        if let Some(run) = &request.last_fencing
-            && let Some(fenced) = &self.rejoining
+        if let Some(fenced) = &self.rejoining
+            && let Some(run) = request.last_fencing.get(&fenced.pod)
         {
             found.extend(check_promoted(situation, run, to, fenced));
             found.extend(check_comparable(situation, run, fenced));

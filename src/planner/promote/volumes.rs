@@ -1,6 +1,8 @@
 //! The volumes that two members exchange: which belong together, and whether each member can start
 //! with those of the other.
 
+use std::path::Path;
+
 use super::fence::REQUEST_TIMEOUT;
 use super::{Promote, capacity};
 use crate::model::{Claim, Node, NodeName, Objection, PodName, Rule, Volume, Workload};
@@ -316,7 +318,6 @@ impl<'a> VolumeExchange<'a> {
         for Pair {
             of_primary,
             of_candidate,
-            ..
         } in &self.pairs
         {
             let (own, other) = if is_primary {
@@ -382,16 +383,22 @@ fn pair_volumes<'a>(
         return Err(differ());
     }
 
-    let mut pairs = Vec::new();
+    let mut pairs: Vec<Pair<'a>> = Vec::new();
     for own in own_volumes {
         let places = data_places(situation, own_set, own.name).ok_or_else(differ)?;
         let matching = other_volumes.iter().filter(|other| {
             data_places(situation, other_set, other.name).as_ref() == Some(&places)
         });
-        // Volumes that the server does not mount all match, and are told apart by their names.
+        // Volumes that the server does not mount all match, so their names decide.
         let other = matching
             .min_by_key(|other| other.name != own.name)
             .ok_or_else(differ)?;
+        if pairs
+            .iter()
+            .any(|pair| pair.of_candidate.name == other.name)
+        {
+            return Err(differ());
+        }
         pairs.push(Pair {
             of_primary: own,
             of_candidate: *other,
@@ -436,7 +443,7 @@ fn check_data_on_own_claims(situation: &Situation<'_>, member: &PodName) -> Opti
     let is_own = |volume: &str| own_claims.iter().any(|(own, _)| *own == volume);
     let mounts_own = server.mounts.iter().any(|(volume, _)| is_own(volume));
     let has_data = |path: &String| match &server.data_directory {
-        Some(directory) => directory.starts_with(path),
+        Some(directory) => Path::new(directory).starts_with(path),
         None => !mounts_own,
     };
 

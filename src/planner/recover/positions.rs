@@ -1,6 +1,6 @@
 //! What is known about the data of each member of a cluster without a majority.
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::quoted;
 use crate::engine::{EMPTY, Recovery};
 use crate::model::{Known, Node, NodeName, PodName, UNREADABLE};
 use crate::planner::Situation;
@@ -126,11 +126,11 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
 
 fn parse(recovery: &dyn Recovery, report: &str) -> Source {
     if let Some(why) = report.strip_prefix(UNREADABLE) {
-        return Source::Lost(one_line(why));
+        return Source::Lost(quoted(why));
     }
     match recovery.parse_report(report) {
         Some(position) => Source::Volume(position),
-        None => Source::Lost(one_line(report)),
+        None => Source::Lost(quoted(report)),
     }
 }
 

@@ -8,15 +8,12 @@ use crate::model::{Objection, PodManagement, PodName, Rule, Uid, Verdict};
 use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase,
-    Plan, PodIs, Reversal, Step, Timeout, Undo,
+    Plan, PodIs, Reversal, Step, Undo,
 };
 use crate::planner::promote::clients::{no_writes_routed, plan_failover_routing};
 use crate::planner::promote::fence::{delete_pod, fence_step, set_fence};
 use crate::planner::promote::volumes::VolumeExchange;
-use crate::planner::{Situation, helper, hold};
-
-/// Timeout for a server to start and to form its cluster, after a crash too.
-const START_TIMEOUT: Timeout = Timeout::seconds(600);
+use crate::planner::{START_TIMEOUT, Situation, helper, hold};
 
 /// Fences and stops the members that were not read yet, and reads each. The fences stay for the
 /// second run.

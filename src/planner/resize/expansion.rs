@@ -5,26 +5,15 @@ use jiff::Timestamp;
 use super::fit::own_usage;
 use super::{claim_of, members, orphaned_claims};
 use crate::model::{Claim, Expansion, Objection, PodName, Resource, Rule, Verdict};
-use crate::phrase::{bytes, clause, kubectl, quantity, text};
+use crate::phrase::{bytes, kubectl, quantity, text};
 use crate::plan::{
-    Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized,
-    RestartKind, RunId, Step, StorageChange, Timeout, Undo,
+    Check, ClaimIs, Effect, Goal, ObjectRef, OnFailure, Phase, Plan, ResizeEffect, Resized, RunId,
+    Step, StorageChange, Timeout, Undo,
 };
 use crate::planner::{Restart, Situation};
 
 /// The timeout for a driver to expand a volume, in seconds.
 const EXPANSION_SECONDS: u64 = 900;
-
-/// A limit of a `ResourceQuota` for the sum of PVCs.
-#[derive(Clone, Debug)]
-pub struct Quota {
-    /// The name of the object.
-    pub name: String,
-    /// The StorageClass that it applies to; `None` for all.
-    pub class: Option<String>,
-    /// The unused part, in bytes.
-    pub free_bytes: u64,
-}
 
 fn member_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
     members(situation)
@@ -95,9 +84,8 @@ pub(super) fn check_claim(
         Expansion::Infeasible(_) if capacity < size && size < requested => None,
         Expansion::Infeasible(why) | Expansion::Failing(why) => {
             let reason = format!(
-                "the expansion of pvc/{name} to {} has failed: {}",
-                bytes(requested),
-                clause(why)
+                "the expansion of pvc/{name} to {} has failed: {why}",
+                bytes(requested)
             );
             let hint = text!(
                 "fix that, or request less than the driver has refused, or {}",
@@ -170,60 +158,6 @@ pub(super) fn check_claim(
             )
         }
     }
-}
-
-/// Refuses if a quota allows the change of some PVCs, but not of all.
-pub fn check_quotas(
-    situation: &Situation<'_>,
-    kind: RestartKind,
-    storage: &StorageChange,
-    quotas: &[Quota],
-) -> Option<Objection> {
-    let is_copy = kind == RestartKind::Migration;
-    let mut claims = if is_copy {
-        member_claims(situation, storage)
-    } else {
-        remaining(situation, storage)
-    };
-    claims.retain(|claim| !super::is_changed(storage, claim));
-
-    quotas.iter().find_map(|quota| {
-        let counted = |class: Option<&String>, size: Option<u64>| {
-            if quota.class.is_none() || quota.class.as_ref() == class {
-                i128::from(size.unwrap_or(0))
-            } else {
-                0
-            }
-        };
-        let mut growth = 0;
-        let mut needed = 0;
-        for claim in &claims {
-            let old = counted(claim.class.as_ref(), claim.requested_bytes);
-            let new = counted(
-                storage.volume.class.as_ref().or(claim.class.as_ref()),
-                storage.volume.bytes.or(claim.requested_bytes),
-            );
-            growth += new - old;
-            // During a copy, both PVCs exist.
-            needed = needed.max(growth + if is_copy { old } else { 0 });
-        }
-        let needed = u64::try_from(needed).unwrap_or(u64::MAX);
-        let reason = format!("the PVCs need {} more", bytes(needed));
-        let rule = format!(
-            "resourcequota/{} has {} left",
-            quota.name,
-            bytes(quota.free_bytes)
-        );
-        if needed <= quota.free_bytes {
-            return None;
-        }
-        Some(
-            Rule::Fit
-                .permanent(reason)
-                .requirement(&rule)
-                .fix("raise the quota, or request less"),
-        )
-    })
 }
 
 /// Plans the expansion; `None` if no PVC remains.
@@ -358,12 +292,11 @@ pub(in crate::planner) fn is_expanded(
         Expansion::InProgress(_) => {
             Verdict::not_yet(format!("the driver has not expanded pvc/{name} yet"))
         }
-        Expansion::Failing(why) => Verdict::not_yet(format!(
-            "the expansion of pvc/{name} fails: {}",
-            clause(why)
-        )),
+        Expansion::Failing(why) => {
+            Verdict::not_yet(format!("the expansion of pvc/{name} fails: {why}"))
+        }
         Expansion::Infeasible(why) => {
-            Verdict::broken(format!("pvc/{name} cannot be expanded: {}", clause(why)))
+            Verdict::broken(format!("pvc/{name} cannot be expanded: {why}"))
         }
     }
 }

@@ -18,7 +18,6 @@ use crate::plan::{
     Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
-pub use expansion::{Quota, check_quotas};
 pub(super) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
 pub use fit::{check_fit, usage_probe};
 

@@ -11,10 +11,7 @@ use crate::plan::{
     PodIs, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::promote::member_server;
-use crate::planner::{Situation, checks, pooler};
-
-/// The timeout for a new pod to become ready and catch up, in seconds.
-const START_SECONDS: u64 = 600;
+use crate::planner::{START_SECONDS, Situation, checks, hold, pooler};
 
 /// The timeout for a member to become safe to restart.
 const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -91,7 +88,7 @@ pub(in crate::planner) fn replace(
         is_awaited,
         safe_to,
     }: &Replacement,
-    plan: Plan,
+    mut plan: Plan,
 ) -> Option<Plan> {
     let member = &row.pod;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
@@ -165,6 +162,11 @@ pub(in crate::planner) fn replace(
     ensures.extend(rejoined_when);
 
     let as_primary = as_primary && is_awaited;
+    if as_primary && hold::may_wait_for_lower_ordinal(situation, member, None) {
+        plan.may_create_pod = Some(member.clone());
+        // No later step creates the pod.
+        ensures.push(Check::Set(SetHas::Pods(vec![member.clone()])));
+    }
     // Clients cannot follow if something else has promoted another member meanwhile.
     if as_primary
         && situation.topology.has_manual_roles()

@@ -318,7 +318,7 @@ pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Opti
     );
     let objection = Rule::Canary.transient(reason);
     Some(objection.fix(format!(
-        "read the log of {}; --to-revision goes back",
+        "read the log of {}; --to-revision rolls back",
         failed.meta.name
     )))
 }

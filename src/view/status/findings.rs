@@ -122,7 +122,7 @@ impl Block<'_> {
             };
             self.line(
                 "| ",
-                &format!("{}{pod}: {}", quote.source, quote.text),
+                &format!("{}{pod}: {}", quote.source, quote.text.unmarked()),
                 PLAIN,
             );
         }

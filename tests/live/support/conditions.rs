@@ -55,21 +55,34 @@ const EXEMPTIONS: &[Exemption] = &[
     Exemption {
         tests: "cassandra citus* db-repmgr etcd* ga ga-* gr-* kafka minio mongo-* mq nats \
                 opensearch patroni rethink vault yb zk",
-        from: &[Condition::Restricted, Condition::Quota],
-        because: "its workload was not tried without root, and the quota is sized for a primary \
-                  with two replicas",
-    },
-    Exemption {
-        tests: "my-*",
-        from: &[Condition::Restricted],
-        because: "the images of MySQL were not tried without root; this covers helper pods that \
-                  run as root",
+        from: &[Condition::Quota],
+        because: "the quota is sized for a primary with two replicas",
     },
     Exemption {
         tests: "db-fallback db-pause db-pooled db-sidecar pooled-* redis-sentinels-apart",
-        from: &[Condition::Restricted, Condition::Quota],
-        because: "it adds pods for poolers, their clients or sentinels, which were not tried \
-                  without root",
+        from: &[Condition::Quota],
+        because: "it adds pods for poolers, their clients or sentinels",
+    },
+    Exemption {
+        tests: "db-fallback db-pause db-pooled db-sidecar mongo-* pooled-*",
+        from: &[Condition::Restricted],
+        because: "`kubectl run` starts its client without a security context",
+    },
+    Exemption {
+        tests: "kafka opensearch zk",
+        from: &[Condition::Restricted],
+        because: "its image is made for user 1000, and `drop_privileges` sets 999",
+    },
+    Exemption {
+        tests: "citus* rethink yb",
+        from: &[Condition::Restricted],
+        because: "its image is supplied from outside, and may need root",
+    },
+    Exemption {
+        tests: "cassandra etcd* ga ga-* mq patroni",
+        from: &[Condition::Restricted],
+        because: "its image starts as root, and was not tried with another user; this covers \
+                  helper pods that run as root",
     },
     Exemption {
         tests: "promote-nasty",

@@ -80,7 +80,9 @@ impl Namespace {
         let mut objects = serde_saphyr::from_multiple::<Value>(roles).expect("roles");
         for (kind, role) in [
             ("RoleBinding", "kubectl-stateful-operate"),
-            ("ClusterRoleBinding", "kubectl-stateful-operate-cluster"),
+            ("ClusterRoleBinding", "kubectl-stateful-inspect-all-pods"),
+            ("ClusterRoleBinding", "kubectl-stateful-operate-nodes"),
+            ("ClusterRoleBinding", "kubectl-stateful-operate-volumes"),
             ("ClusterRoleBinding", "kubectl-stateful-volume-usage"),
         ] {
             let group = "rbac.authorization.k8s.io";

@@ -61,6 +61,10 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
     for (scene, command) in [
         ("postgres", "promote db-1"),
         ("postgres", "migrate db-2"),
+        (
+            "postgres",
+            "migrate db-2 --helper-image docker.io/library/busybox:1",
+        ),
         ("postgres", "rebuild db-2"),
         ("postgres", "restart db"),
         ("postgres", "scale-down db --by 1"),

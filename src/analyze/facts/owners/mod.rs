@@ -5,7 +5,7 @@ mod operators;
 
 use super::Owner;
 use crate::model::{Meta, Workload};
-use crate::phrase::Text;
+use crate::phrase::{Text, name_or_quote};
 pub use operators::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 
 pub(crate) fn of(workload: &Workload) -> Option<Owner> {
@@ -37,7 +37,7 @@ fn argo_cd(meta: &Meta, kind: &str) -> Option<Owner> {
             .is_some_and(|rest| rest.starts_with(':'));
         own.then(|| (application, format!("annotation {annotation}")))
     })?;
-    let instead = Some(format!("the source of application {name}"));
+    let instead = Some(format!("the source of application {}", name_or_quote(name)));
     Some(Owner {
         title: "Argo CD".to_owned(),
         by,

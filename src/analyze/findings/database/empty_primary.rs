@@ -111,7 +111,10 @@ fn find_empty_survivor(
     let is_recent =
         !own.is_exchanged && context.index.seconds_since(own.meta.created)? < NEW_CLAIM_SECONDS;
     let evidence = |other: &OrdinalContext<'_>| {
-        let old = other.first_claim().filter(|_| other.wanted)?;
+        if !other.wanted {
+            return None;
+        }
+        let old = other.first_claim()?;
         if is_alone && is_recent && old.predates([own]) {
             return Some((
                 "runs alone, and may have started empty",
@@ -176,7 +179,10 @@ fn find_last_copy(
     topology: &Topology,
     volume: &Volume,
 ) -> Option<Finding> {
-    let member = retained_member(context, volume).filter(|_| volume.is_unused())?;
+    if !volume.is_unused() {
+        return None;
+    }
+    let member = retained_member(context, volume)?;
     let current = context
         .ordinal_of(&member)
         .and_then(|one| one.claims.first()?.volume)

@@ -114,10 +114,8 @@ fn find_broken_proxy(context: &SetContext<'_>, primary: &PodName) -> Option<Find
         .pods()
         .flat_map(|pod| context.index.outputs(pod))
         .find_map(pgpool::failure)?;
-    let service = proxy(
-        context.index.services_in(context.namespace()),
-        context.workload,
-    )?;
+    let recipient = proxy(context.index.snapshot(), context.workload)?;
+    let service = recipient.host();
     let predicate = format!("passes no writes to the primary, {primary}");
     let finding = Finding::new(
         Severity::Critical,
@@ -129,9 +127,7 @@ fn find_broken_proxy(context: &SetContext<'_>, primary: &PodName) -> Option<Find
         .index
         .service(context.namespace(), service)?
         .selector;
-    // An empty selector would select the members too.
-    let restart =
-        (!selector.is_empty()).then(|| context.change(Change::RestartProxy(selector.clone())));
+    let restart = Some(context.change(Change::RestartProxy(selector.clone())));
     let action = "unless a failover has just begun, restart Pgpool-II, so that it looks for the \
                   primary again";
     Some(

@@ -9,6 +9,7 @@ use crate::model::{
     Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity,
     Subject, Topology,
 };
+use crate::phrase::Quote;
 use crate::{engines, phrase};
 
 /// Findings about a database because of which members do not serve.
@@ -149,7 +150,7 @@ pub(crate) fn find_unresponsive(
             (Known::Value(_), None) => continue,
         };
         let finding = Finding::new(severity, Code::ProbeFailed, &entry.name, what)
-            .evidence(phrase::clause(reason));
+            .evidence(phrase::clause(Quote::new(reason).unmarked()));
         findings.push(finding);
     }
 }

@@ -6,7 +6,6 @@ use crate::analyze::findings::evidence;
 use crate::model::{
     Change, Code, Command, Finding, Node, NodeName, Pod, Remedy, Resource, Severity, Variant, Verb,
 };
-use crate::phrase;
 
 /// After every move of a pod, detaching and attaching may take this long.
 const DETACH_SECONDS: i64 = 120;
@@ -86,8 +85,7 @@ fn check_attachments<'a>(
     else {
         let (own, problem) = own.and_then(|own| Some((own, own.problem.as_ref()?)))?;
         let predicate = format!("cannot be attached to node/{node}");
-        let evidence = phrase::clause(problem);
-        return Some(finding(predicate).evidence(evidence).next(Command::read(
+        return Some(finding(predicate).evidence(problem).next(Command::read(
             Verb::Describe,
             "volumeattachment {}",
             &[&own.meta.name],
@@ -95,7 +93,7 @@ fn check_attachments<'a>(
     };
     let old = &other.node;
     let finding = finding(format!("is still attached to node/{old}"))
-        .optional_evidence(other.problem.as_deref().map(phrase::clause))
+        .optional_evidence(other.problem.as_ref())
         .variant(Variant::AttachedElsewhere)
         .why(format!(
             "only one node can use it, so its pod cannot start on {node} (Multi-Attach)"

@@ -51,7 +51,7 @@ fn check_claim(
         findings.push(terminating_finding(context, ordinal, pvc));
     } else if claim.phase == "Lost" {
         // In the middle of an exchange, the other member has this volume already.
-        let holder = pvc.volume.and_then(|volume| {
+        let holder = pvc.named_volume.and_then(|volume| {
             context
                 .index
                 .claim(context.namespace(), volume.claim.as_ref()?.name.as_str())
@@ -144,7 +144,7 @@ fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Cl
     }
     .evidence(format!(
         "{volume} {}",
-        if pvc.volume.is_some() {
+        if pvc.named_volume.is_some() {
             "is no longer bound to it"
         } else {
             "does not exist"
@@ -182,9 +182,8 @@ fn check_pending(
         );
     }
     let (variant, no_class) = missing_class(context, claim).unzip();
-    let reason = no_class.or_else(|| {
-        event.map(|event| format!("{} ({})", phrase::clause(&event.message), event.reason))
-    });
+    let reason =
+        no_class.or_else(|| event.map(|event| format!("{} ({})", event.message, event.reason)));
     let gap = context
         .index
         .gap(Resource::Events)
@@ -234,7 +233,7 @@ fn check_resize(
     let event = most_relevant_event(context, claim);
     let failed = event
         .filter(|event| event.reason.ends_with("ResizeFailed"))
-        .map(|event| event.message.as_str());
+        .map(|event| &event.message);
     let sizes = match (capacity, requested) {
         (Some(capacity), Some(requested)) if requested > capacity => {
             format!(
@@ -254,18 +253,16 @@ fn check_resize(
         Finding::new(severity, Code::ResizePending, &pvc.name, &sizes).why(why)
     };
     Some(match (state, failed, not_expandable) {
-        (Expansion::Infeasible(why), ..) => finding(
-            Severity::Warning,
-            format!("resizing is impossible: {}", phrase::clause(why)),
-        )
-        .option(
-            "request less with `resize --size`, or copy the data with `migrate --storage-class`",
-            None,
-        ),
-        (Expansion::Failing(why), ..) | (_, Some(why), _) => finding(
-            Severity::Warning,
-            format!("resizing failed: {}", phrase::clause(why)),
-        ),
+        (Expansion::Infeasible(why), ..) => {
+            finding(Severity::Warning, format!("resizing is impossible: {why}")).option(
+                "request less with `resize --size`, or copy the data with `migrate \
+                 --storage-class`",
+                None,
+            )
+        }
+        (Expansion::Failing(why), ..) | (_, Some(why), _) => {
+            finding(Severity::Warning, format!("resizing failed: {why}"))
+        }
         (_, _, Some(class)) => finding(
             Severity::Warning,
             format!("StorageClass {} forbids expansion", class.meta.name),

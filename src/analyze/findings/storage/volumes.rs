@@ -27,7 +27,7 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         else {
             continue;
         };
-        match (pvc.volume, &claim.volume) {
+        match (pvc.named_volume, &claim.volume) {
             (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
             (None, Some(name)) => findings.push(
                 Finding::new(
@@ -113,7 +113,7 @@ fn check_volume(
             .why("no new pod can mount it through this PVC"),
         );
     } else if volume.phase == "Failed" {
-        let message = (!volume.message.is_empty()).then(|| phrase::clause(&volume.message));
+        let message = (!volume.message.is_empty()).then_some(&volume.message);
         findings.push(
             volume_finding(
                 Severity::Critical,
@@ -137,8 +137,10 @@ fn check_volume(
             .why("its PVC counts as deleted: no new pod can mount the volume"),
         );
     }
-    findings.extend(check_node_access(context, pvc, volume));
-    findings.extend(check_run_taint(context, pvc, volume));
+    if volume.belongs_to(claim) {
+        findings.extend(check_node_access(context, pvc, volume));
+        findings.extend(check_run_taint(context, pvc, volume));
+    }
 }
 
 /// Reports a volume whose node a run blocks with a taint. That takes seconds, unless the run was

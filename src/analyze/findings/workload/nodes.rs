@@ -85,8 +85,8 @@ fn not_ready(context: &SetContext<'_>, node: &Node) -> Finding {
     };
     let reported = node
         .readiness()
-        .map(|ready| phrase::clause(&ready.message))
-        .filter(|text| !text.is_empty());
+        .filter(|ready| !ready.message.is_empty())
+        .map(|ready| ready.message.to_string());
     Finding::new(
         Severity::Warning,
         Code::NodeNotReady,

@@ -3,7 +3,7 @@
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::model::{Change, Code, Event, Finding, Pod, PodManagement, Remedy, Severity, Verb};
-use crate::phrase;
+use crate::phrase::{self, Quote};
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
@@ -145,11 +145,9 @@ fn missing_pod_finding(
         .observed_generation
         .is_some_and(|observed| observed < context.workload.generation);
     let reason = if let Some(event) = failed_create_event(context, ordinal) {
-        let (_, error) = event
-            .message
-            .split_once("error: ")
-            .unwrap_or(("", &event.message));
-        Some(phrase::clause(error))
+        let message = event.message.unmarked();
+        let (_, error) = message.split_once("error: ").unwrap_or(("", message));
+        Some(Quote::new(error).to_string())
     } else if let Some(blocking_pvc) = terminating {
         Some(format!(
             "it is created after pvc/{}, which is terminating, is deleted",
@@ -188,7 +186,7 @@ pub(crate) fn failed_create_event<'a>(
 ) -> Option<&'a Event> {
     let about = |event: &&Event| {
         event.reason == "FailedCreate"
-            && event.message.split([' ', '"', ',']).any(|word| {
+            && event.message.unmarked().split([' ', '"', ',']).any(|word| {
                 word == ordinal.name.as_str()
                     || ordinal.claims.iter().any(|pvc| word == pvc.name.as_str())
             })

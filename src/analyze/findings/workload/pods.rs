@@ -256,7 +256,7 @@ fn crash_reason<'a>(
         .filter(|log| !log.is_empty());
     let reason =
         Log::parse(log.unwrap_or(&state::last_end(container)?.message)).reason_of_exit(engine)?;
-    Some(format!("log: {}", reason.excerpt()))
+    Some(format!("log: {}", reason.excerpt().unmarked()))
 }
 
 fn check_stuck_terminating<'a>(

@@ -8,7 +8,9 @@ require_streaming() {
   # The commit of a transaction with an ID writes WAL, also if no client does.
   before=$(query -c 'SELECT pg_current_wal_lsn() FROM txid_current()') || again
   for pause in 0.2 0.3 0.5 1 2 0; do
-    confirmed=$(query -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$standby' AND flush_lsn > '$before'") || again
+    # Any standby can connect under that name, so all that have it must confirm.
+    confirmed=$(query -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$standby'
+      HAVING bool_and((flush_lsn > '$before') IS TRUE)") || again
     if [ -n "$confirmed" ]; then return; fi
     sleep "$pause"
   done

@@ -5,8 +5,8 @@
 //! Tested with PgBouncer 1.24.
 
 use super::operations::{DISCONNECT_POOLS, PAUSE_POOLS, RESUME_POOLS, VERIFY_POOLS};
-use crate::engine::answer::{one_line, stdout_of};
-use crate::engine::operation::Definition;
+use crate::engine::answer::{self, one_line, stdout_of};
+use crate::engine::operation::{Definition, Parameter};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, ContainerSpec, POOLER_PROBE, Pod, Probe, ProbeOutput};
 use crate::plan::Operation;
@@ -99,6 +99,10 @@ pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
         section("state").is_some_and(|state| state.lines().any(|line| line == "paused\tyes"));
     let pool = |header: &[&str], line: &str| {
         let row: Vec<&str> = line.split('\t').collect();
+        // A client has put tabs into the name of its database, and so would choose the host.
+        if row.len() > header.len() {
+            return None;
+        }
         let cell = |title: &str| {
             row.get(header.iter().position(|one| *one == title)?)
                 .copied()
@@ -130,14 +134,18 @@ pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
             .collect::<Vec<_>>()
     };
     let databases = section("databases").ok_or("unexpected output")?;
-    let pools = section("fallback")
-        .into_iter()
-        .chain([databases])
-        .flat_map(table)
-        .collect();
+    let mut pools = table(section("fallback").unwrap_or_default());
+    let fallback_host = pools.first().map(|fallback| fallback.host.clone());
+    for listed in table(databases) {
+        // A name that no plan can have must not let a client block a promotion.
+        let is_of_fallback = fallback_host.as_ref() == Some(&listed.host);
+        if !is_of_fallback || Parameter::Word.accepts(&listed.name) {
+            pools.push(listed);
+        }
+    }
     Ok(Console {
         pools,
-        refusal: section("refusal").map(one_line),
+        refusal: section("refusal").map(answer::quoted),
     })
 }
 

@@ -1,6 +1,8 @@
 # Prints where the pools connect: as the admin console has them, or else as they are configured.
 if log_in; then
-  databases=$(console 3 -c 'SHOW DATABASES') && settings=$(console 3 -c 'SHOW CONFIG') || exit 1
+  # With a fallback, any client adds a row before its login, and chooses the name. That must start no row or section.
+  databases=$(console 3 --record-separator-zero -c 'SHOW DATABASES' | tr '=\n\0' '  \n')
+  [ -n "$databases" ] && settings=$(console 3 -c 'SHOW CONFIG') || exit 1
   printf '== databases\n%s\n== pool_mode\n' "$databases"
   printf '%s\n' "$settings" | values_of "pool_mode$tab"
   # The console lists only those databases of the fallback that have had a client.

@@ -394,10 +394,8 @@ impl Failover<'_> {
                 age / 1000
             )
         });
-        let read = |text: &str| {
-            serde_json::from_str::<MeasuredLoss>(text)
-                .map_err(|error| answer::one_line(&error.to_string()))
-        };
+        let read =
+            |text: &str| serde_json::from_str::<MeasuredLoss>(text).map_err(answer::unexpected);
         let loss = match self.measured_loss(DATA_LOSS_PROBE).and_then(read) {
             Ok(MeasuredLoss {
                 from,
@@ -418,7 +416,7 @@ impl Failover<'_> {
                 waldump_message, ..
             }) => {
                 let pod = &self.failed_primary.pod;
-                let message = answer::one_line(&waldump_message);
+                let message = answer::quoted(&waldump_message);
                 DataLoss::unknown(format!("end of WAL on {pod} not found: {message}"))
             }
             Err(why) => DataLoss::unknown(why),

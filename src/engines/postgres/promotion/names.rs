@@ -3,6 +3,7 @@
 use super::Switchover;
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::sync::required_standbys;
+use crate::engines::postgres::topology::find_standby_pod;
 
 /// The synchronous standbys of the new primary.
 pub(super) struct SyncStandbys {
@@ -22,13 +23,8 @@ impl Switchover<'_> {
     pub(super) fn application_name(&self) -> Option<&str> {
         let probed = self.probed_pod(&self.request.candidate)?;
         let row = self.primary.standbys.iter().find(|row| {
-            row.application_name
-                .as_deref()
-                .is_some_and(|name| probed.has_name(name))
-                || row
-                    .client_addr
-                    .as_deref()
-                    .is_some_and(|address| probed.has_address(address))
+            find_standby_pod(self.primary, row, self.probed_pods)
+                .is_some_and(|owner| owner.name() == probed.name())
         })?;
         row.application_name
             .as_deref()

@@ -61,6 +61,7 @@ pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails
         ))
     });
     let backend = request.proxy.iter().map(|proxy| {
+        let proxy = proxy.host();
         reading(from.poll(
             format!("check that service/{proxy} knows {candidate}"),
             operations::CHECK_BACKEND.with(&[proxy, &port, candidate]),
@@ -87,7 +88,7 @@ pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails
     let write = request
         .proxy
         .as_ref()
-        .map(|host| steps::write_through(to, host, &port));
+        .map(|proxy| steps::write_through(to, proxy.host(), &port));
     let restored = Step::idempotent(
         restore(to),
         Undo::NotNeeded {

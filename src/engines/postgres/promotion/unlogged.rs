@@ -4,7 +4,7 @@
 use crate::engine::script::probe_argv;
 use crate::engine::{MemberServer, ProbeAnswers, answer};
 use crate::model::{Objection, ObjectionKind, Probe, Rule};
-use crate::phrase::few;
+use crate::phrase::{few, name_or_quote};
 
 const PROBE_ID: &str = "postgres-unlogged";
 
@@ -41,7 +41,7 @@ pub(in crate::engines) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> O
     let (kind, reason) = match tables {
         Ok("") => return None,
         Ok(tables) => {
-            let tables: Vec<String> = tables.lines().map(answer::one_line).collect();
+            let tables: Vec<String> = tables.lines().map(name_or_quote).collect();
             (
                 ObjectionKind::Permanent,
                 format!("{primary} has unlogged tables: {}", few(&tables)),

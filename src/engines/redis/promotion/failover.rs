@@ -29,7 +29,7 @@ use crate::engine::{
 };
 use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
-use crate::model::{Known, Objection, Rule, Workload, is_at};
+use crate::model::{Known, Objection, Recipient, Rule, Workload, is_at};
 use crate::phrase::{Text, text};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, Undo};
 
@@ -414,7 +414,8 @@ pub(in crate::engines::redis) fn demote(
         "make {from} replicate from {} as soon as it responds",
         to.pod.name
     );
-    let arguments = [&format!("{from}.{}", set.service), port, host, port];
+    let failed = Recipient::member(set, from);
+    let arguments = [failed.host(), port, host, port];
     let demote = step(
         to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,

@@ -12,8 +12,8 @@ use crate::engine::{
 use crate::engines::tests::helper_task;
 use crate::engines::tests::probe_stdout;
 use crate::model::{
-    Answer, ClaimTemplate, ContainerSpec, Known, ObjectionKind, Pod, PodName, ProbeOutput, Rule,
-    Verdict, Workload,
+    Answer, ClaimTemplate, ContainerSpec, Known, Meta, ObjectionKind, Pod, PodName, ProbeOutput,
+    Rule, Verdict, Workload,
 };
 use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo};
 
@@ -409,6 +409,10 @@ fn checks_of_a_switchover_are_judged_from_the_servers_answers() {
 /// A StatefulSet whose servers have their configuration files on PVCs.
 fn on_volumes() -> Workload {
     let mut workload = Workload {
+        meta: Meta {
+            namespace: "shop".into(),
+            ..Meta::default()
+        },
         service: "redis".into(),
         ..Workload::default()
     };
@@ -580,7 +584,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
             (pod.name.as_str(), &argv[5..]),
             (
                 "redis-1",
-                &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..]
+                &["redis-0.redis.shop.svc", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..]
             )
         );
         assert!(

@@ -22,7 +22,7 @@ use crate::cluster::{ClusterError, ExecRequest, Stopwatch};
 use crate::execute::SendError;
 use crate::execute::effects::{network_policies, statefulset};
 use crate::model::{Answer, Measure, PodName, Probe};
-use crate::phrase::{bytes, list, text};
+use crate::phrase::{Quote, bytes, list, text};
 use crate::plan::RelocatedClaim;
 
 /// Timeout for installing the mover in a pod.
@@ -277,11 +277,7 @@ impl VolumeCopy<'_> {
                 Answer::Ended {
                     exit_code, stderr, ..
                 } => {
-                    let why = stderr
-                        .lines()
-                        .next()
-                        .unwrap_or("no error output")
-                        .to_owned();
+                    let why = Quote::new(stderr.lines().next().unwrap_or_default());
                     return Err(SendError::Refused(text!(
                         "cannot install the mover in {pod} ({exit_code}: {why}): its image needs \
                          `sh`, `head`, `wc`, `chmod` and `mv`; pass another one with --helper-image"
@@ -504,6 +500,7 @@ impl VolumeCopy<'_> {
                 request.as_bytes(),
                 |line| match serde_json::from_str(line) {
                     Ok(Event::Failed { kind, message }) => {
+                        let message = Quote::from(message).unmarked().to_owned();
                         failed = Some(SessionError::Mover(kind, message));
                     }
                     Ok(event) => on_line(&event),

@@ -17,7 +17,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::StageProgress;
 use super::binding::Bindings;
 use super::hold::Hold;
-use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
+use crate::cluster::{Api, Cluster, ClusterError, Ownership, RequestMode, Stored};
 use crate::model::{HELPER_LABEL, RetainedData, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
@@ -155,10 +155,14 @@ impl Migration<'_> {
         }
     }
 
+    fn ownership(&self) -> Ownership<'_> {
+        super::ownership(self.cluster, self.plan)
+    }
+
     fn bindings(&self) -> Bindings<'_> {
         Bindings {
             cluster: self.cluster,
-            workload: self.workload,
+            plan: self.plan,
         }
     }
 

@@ -8,19 +8,15 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Value, json};
 
 use super::Migration;
-use crate::cluster::{ClusterError, RequestMode, Stored};
-use crate::execute::effects::nodes::set_taint;
+use crate::cluster::{ClusterError, NodeChange, RequestMode, Stored};
+use crate::execute::effects::nodes::{UNCORDONED_BY, set_taint};
 use crate::execute::effects::{StageProgress, elements, statefulset};
-use crate::model::{RELOCATION_TAINT, relocation_taint_value};
+use crate::model::RELOCATION_TAINT;
 use crate::phrase::text;
 use crate::plan::RelocationNode;
 
 /// The annotation of a node that a run has cordoned, with that run.
 const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
-
-/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the
-/// return of its member.
-const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
 
 /// The toleration of a migration's taint.
 pub(in crate::execute) fn toleration(key: &str) -> Value {
@@ -51,16 +47,7 @@ impl Migration<'_> {
         add: bool,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let value = relocation_taint_value(&self.workload.namespace, self.workload.name.as_str());
-        set_taint(
-            self.cluster,
-            &node.node,
-            &self.run.relocation_taint(),
-            &value,
-            add,
-            mode,
-        )
-        .await
+        set_taint(self.cluster, self.plan, &node.node, add, mode).await
     }
 
     /// Changes the cordon of the source node together with the annotations that record who changed
@@ -71,11 +58,23 @@ impl Migration<'_> {
         cordoned: bool,
         annotations: Value,
     ) -> Result<(), ClusterError> {
+        let ownership = self.ownership();
+        let change = match (node.is_cordoned(), cordoned) {
+            (false, true) => NodeChange::Cordon,
+            (true, false) => NodeChange::Uncordon,
+            (true, true) | (false, false) => NodeChange::RemoveAnnotation,
+        };
+        let owned = ownership.node(node, change).await?;
+
         let patch = json!({
             "metadata": {"annotations": annotations},
             "spec": {"unschedulable": cordoned.then_some(true)},
         });
-        self.nodes().patch_unchanged(node, patch).await.map(drop)
+        if annotations[CORDONED_BY].is_string() {
+            owned.patch_as_database(patch).await
+        } else {
+            owned.patch(patch).await
+        }
     }
 
     /// Cordons the source node, unless another user has done so.

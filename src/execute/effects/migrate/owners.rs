@@ -11,7 +11,7 @@ use super::pods::runs_as_member;
 use crate::cluster::{ClusterError, Stored};
 use crate::execute::effects::{elements, pod_template, statefulset};
 use crate::model::{Answer, Rule, Script, Verdict};
-use crate::phrase::{Text, clause, kubectl, list, text};
+use crate::phrase::{Quote, Text, kubectl, list, name_or_quote, text};
 use crate::plan::Relocation;
 
 /// The annotation of a StatefulSet that lets the copy give all files to the user of the member.
@@ -126,7 +126,7 @@ impl Migration<'_> {
                     stdout,
                     ..
                 } => found.push_str(&stdout),
-                Answer::Ended { stderr, .. } => return Err(clause(&stderr)),
+                Answer::Ended { stderr, .. } => return Err(Quote::from(stderr).to_string()),
                 Answer::Failed(why) => return Err(why),
             }
         }
@@ -183,10 +183,11 @@ impl Migration<'_> {
     }
 }
 
-fn paths<'a>(found: &'a str, prefix: &str) -> Vec<&'a str> {
+fn paths(found: &str, prefix: &str) -> Vec<String> {
     found
         .lines()
         .filter_map(|line| line.strip_prefix(prefix))
+        .map(name_or_quote)
         .collect()
 }
 

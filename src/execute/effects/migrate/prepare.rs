@@ -9,10 +9,10 @@ use super::Migration;
 use super::copy::stop_movers_script;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
-use crate::cluster::{ClusterError, Pv, RequestMode, Stored};
+use crate::cluster::{ClusterError, Pv, Stored};
 use crate::execute::effects::{StageProgress, labels, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
-use crate::phrase::{few, text};
+use crate::phrase::{Quote, few, name_or_quote, text};
 use crate::plan::RelocatedClaim;
 
 /// Timeout of a command that only reads.
@@ -30,12 +30,6 @@ for f in * .[!.]* ..?*; do
   if [ "$f" != lost+found ] && {{ [ -e "$f" ] || [ -L "$f" ]; }}; then {command}; fi
 done"#
     )
-}
-
-/// Whether a `LimitRange` has refused small requests, by the messages of its admission plugin.
-fn is_below_limit_range(error: &str) -> bool {
-    let is_below_minimum = error.contains("minimum") && error.contains("usage per");
-    is_below_minimum || error.contains("max limit to request ratio")
 }
 
 /// Whether the container of a copy pod could not start its command.
@@ -99,6 +93,11 @@ impl Migration<'_> {
         &self,
         side: Side,
     ) -> Result<Value, ClusterError> {
+        if side == Side::Writer {
+            let target = &self.relocation.target.node.name;
+            self.ownership().require_tolerated(target).await?;
+        }
+
         let set = statefulset::read(self.cluster, self.workload).await?;
         let member = self.member_pod().await?;
         let relabelling = match side {
@@ -118,9 +117,8 @@ impl Migration<'_> {
         manifest["metadata"]["labels"] = json!(labels);
 
         // Only the API server can tell whether a `LimitRange` admits small requests.
-        let dry_run = self.pods().with_mode(RequestMode::DryRun);
-        match dry_run.create(&manifest).await {
-            Err(error) if is_below_limit_range(&error.to_string()) => {
+        match self.pods().dry_run_create(&manifest).await {
+            Err(error) if error.is_below_limit_range() => {
                 manifest["spec"]["containers"][0]["resources"] = blueprint
                     .member_resources()
                     .map_err(ClusterError::Malformed)?;
@@ -137,7 +135,7 @@ impl Migration<'_> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
             let manifest = self.copy_pod_manifest(side).await?;
-            self.pods().create(&manifest).await?;
+            self.ownership().create_pod(manifest).await?;
             return Ok(Some(format!("{name} is starting")));
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
@@ -158,6 +156,7 @@ impl Migration<'_> {
                  --helper-image ({})",
                 ended
                     .and_then(|end| end.message.as_deref())
+                    .map(Quote::new)
                     .unwrap_or_default()
             ))),
             "Failed" | "Succeeded" => {
@@ -166,9 +165,7 @@ impl Migration<'_> {
             }
             _ => Ok(Some(format!(
                 "{name} is starting ({})",
-                pod.scheduling_failure()
-                    .or(pod.waiting_reason())
-                    .unwrap_or("Pending")
+                pod.pending_reason()
             ))),
         }
     }
@@ -273,14 +270,14 @@ impl Migration<'_> {
                 ..
             } => {
                 self.retain_foreign_data(volume).await?;
-                let entries = few(&stdout.lines().collect::<Vec<_>>());
+                let entries = few(&stdout.lines().map(name_or_quote).collect::<Vec<_>>());
                 Err(ClusterError::Conflict(format!(
                     "{name} is not empty: it contains {entries}"
                 )))
             }
             Answer::Ended { stderr, .. } => Err(ClusterError::Conflict(format!(
                 "{name} cannot be listed: {}",
-                stderr.trim()
+                Quote::new(&stderr)
             ))),
             Answer::Failed(why) => Ok(StageProgress::Waiting(text!(
                 "{name} cannot be listed: {why}"

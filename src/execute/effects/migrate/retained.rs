@@ -49,6 +49,9 @@ impl Migration<'_> {
     /// create these again.
     pub(super) async fn protect(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
+            if !relocated.has_volume() {
+                continue;
+            }
             let name = &relocated.volume.name;
             let volume = self
                 .old_volume(relocated)
@@ -69,7 +72,7 @@ impl Migration<'_> {
     /// retained: no PVC protects their data.
     pub(super) async fn unprotect(&self) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
-            let Some(volume) = self.old_volume(relocated).await? else {
+            let Some(volume) = self.own_old_volume(relocated).await? else {
                 continue;
             };
             if self.is_in_use(relocated, &volume).await? {
@@ -102,7 +105,7 @@ impl Migration<'_> {
         claim: &str,
         data: RetainedData,
     ) -> Result<(), ClusterError> {
-        let mut patch = if is_kept(volume) || !self.bindings().is_in_namespace(volume) {
+        let mut patch = if is_kept(volume) {
             json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
         } else {
             reservation(&keeper_name(claim, volume.name()))
@@ -114,14 +117,19 @@ impl Migration<'_> {
         self.patch_volume(volume, patch).await
     }
 
-    /// Binds the retained volumes of the member to their keepers.
+    /// Binds the retained and the fenced volumes of the member to their keepers.
     pub(super) async fn keep_retained(&self) -> Result<StageProgress, ClusterError> {
         let member = retained_for(&self.workload.namespace, &self.relocation.member);
-        for volume in self
+        let mut volumes = self
             .volumes()
             .list_labelled(RETAINED_LABEL, &member)
-            .await?
-        {
+            .await?;
+        if self.relocation.was_fenced {
+            for relocated in &self.relocation.claims {
+                volumes.extend(self.old_volume(relocated).await?.filter(fence::is_fenced));
+            }
+        }
+        for volume in volumes {
             if is_kept(&volume)
                 && volume.is_reserved()
                 && self.bindings().is_in_namespace(&volume)
@@ -154,7 +162,7 @@ impl Migration<'_> {
     /// Labels the old volumes as retained.
     pub(super) async fn retain_old_volumes(&self, data: RetainedData) -> Result<(), ClusterError> {
         for relocated in &self.relocation.claims {
-            if let Some(old) = self.old_volume(relocated).await? {
+            if let Some(old) = self.own_old_volume(relocated).await? {
                 self.retain(&old, &relocated.claim.name, data).await?;
             }
         }
@@ -167,7 +175,7 @@ impl Migration<'_> {
             let Some(volume) = self.new_volume(relocated).await? else {
                 continue;
             };
-            if let Some(old) = self.old_volume(relocated).await? {
+            if let Some(old) = self.own_old_volume(relocated).await? {
                 self.patch_volume(
                     &old,
                     json!({"metadata": {"labels": {SUCCESSOR_LABEL: volume.uid()}}}),
@@ -194,7 +202,7 @@ impl Migration<'_> {
             // After a rebuild, `undo` can still return to the old volume while that is kept, and
             // needs the marks to find the new one.
             if self.relocation.empty {
-                set_reclaim_policy(self.cluster, &volume, policy).await?;
+                set_reclaim_policy(self.bindings(), &volume, policy).await?;
             } else {
                 self.patch_volume(&volume, without_marks(policy)).await?;
             }
@@ -332,7 +340,7 @@ impl Migration<'_> {
         if volume.is_reserved() {
             self.release(volume).await?;
         } else {
-            set_reclaim_policy(self.cluster, volume, "Delete").await?;
+            set_reclaim_policy(self.bindings(), volume, "Delete").await?;
         }
         Ok(StageProgress::Waiting(text!(
             "pv/{} is being deleted",
@@ -349,19 +357,16 @@ impl Migration<'_> {
 
 /// Sets the reclaim policy of a PV, if it has not changed since it was read.
 async fn set_reclaim_policy(
-    cluster: &Cluster,
+    bindings: Bindings<'_>,
     volume: &Pv,
     policy: &str,
-) -> Result<(), ClusterError> {
+) -> Result<Pv, ClusterError> {
     if volume.reclaim_policy() == Some(policy) {
-        return Ok(());
+        return Ok(volume.clone());
     }
+
     let patch = json!({"spec": {"persistentVolumeReclaimPolicy": policy}});
-    cluster
-        .cluster_scoped()
-        .patch_unchanged(volume, patch)
-        .await
-        .map(drop)
+    bindings.patch_volume(volume, patch).await
 }
 
 /// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no
@@ -379,6 +384,10 @@ pub(in crate::execute) async fn delete_volume(
     let Some(mut volume) = volumes.find_same(name, uid).await? else {
         return Ok(());
     };
+
+    // The deletion of its keeper alone may erase a volume, so the proof comes first.
+    let ownership = bindings.ownership();
+    ownership.volume(&volume).await?;
     if !is_kept(&volume) && volume.phase() != "Released" {
         return Err(ClusterError::Conflict(format!("pv/{name} is in use again")));
     }
@@ -392,14 +401,14 @@ pub(in crate::execute) async fn delete_volume(
     // A provisioner erases only a PV that is `Released`, which one without a keeper never becomes.
     if volume.is_reserved() {
         let patch = json!({"spec": {"claimRef": {"uid": "released"}}});
-        volume = volumes.patch_unchanged(&volume, patch).await?;
+        volume = bindings.patch_volume(&volume, patch).await?;
     }
     if has_provisioner(&volume) {
-        set_reclaim_policy(cluster, &volume, "Delete").await?;
+        volume = set_reclaim_policy(bindings, &volume, "Delete").await?;
     }
     bindings.delete_keepers(&volume, None).await?;
     if orphaned || !has_provisioner(&volume) {
-        volumes.delete(name, uid.as_str()).await
+        ownership.volume(&volume).await?.delete().await
     } else {
         Ok(())
     }

@@ -36,7 +36,7 @@ pub(super) enum Direction {
 }
 
 impl Direction {
-    /// The value of `--volume` that gives up the data on all other volumes.
+    /// The value of `--volume` that accepts the loss of the data on all other volumes.
     fn choice(self) -> VolumeChoice {
         match self {
             Self::ToNew => VolumeChoice::New,
@@ -142,9 +142,19 @@ impl Migration<'_> {
     /// `pod` has not run on the new volumes, and no pod before it.
     async fn mark_as_swapped(&self, pod: Option<&Stored<Pod>>) -> Result<(), ClusterError> {
         let uid = pod.map(Stored::uid).unwrap_or_default();
+        let patch = json!({"metadata": {"labels": {SWAPPED_LABEL: uid}}});
         for volume in self.new_volumes().await? {
-            let patch = json!({"metadata": {"uid": volume.uid(), "labels": {SWAPPED_LABEL: uid}}});
-            self.volumes().patch(volume.name(), &patch).await?;
+            match self.patch_volume(&volume, patch.clone()).await {
+                // Another attempt of the step would no longer find the pod that was released.
+                Err(ClusterError::Outdated(_)) => {
+                    let current = self
+                        .volumes()
+                        .get_same(volume.name(), &volume.uid().into())
+                        .await?;
+                    self.patch_volume(&current, patch.clone()).await?;
+                }
+                patched => patched?,
+            }
         }
         Ok(())
     }

@@ -5,12 +5,13 @@ use serde_json::{Value, json};
 
 use super::Migration;
 use crate::cluster::{ClusterError, Pv, Pvc};
-use crate::execute::effects::binding::{BOUND_BY_CONTROLLER, reservation};
+use crate::execute::effects::binding::{BOUND_BY_CONTROLLER, member_claim, reservation};
+use crate::execute::effects::fence::{Fence, is_fenced};
 use crate::execute::effects::labels::label_claim;
 use crate::execute::effects::recreate::set_class;
 use crate::execute::effects::replacement::{PROVISIONER, SELECTED_NODE, replacement_claim};
 use crate::model::{HELPER_LABEL, PROVISIONED_BY};
-use crate::phrase::{bytes, quantity, text};
+use crate::phrase::{bytes, name_or_quote, quantity, text};
 use crate::plan::RelocatedClaim;
 
 /// The annotation of an old or a new PV with the manifest of the member's PVC for it.
@@ -25,10 +26,7 @@ pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-p
 impl Migration<'_> {
     /// Changes a PV, if it has not changed since it was read.
     pub(super) async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<(), ClusterError> {
-        self.volumes()
-            .patch_unchanged(volume, patch)
-            .await
-            .map(drop)
+        self.bindings().patch_volume(volume, patch).await.map(drop)
     }
 
     /// Reads the PVC that the member had when the plan was made.
@@ -48,6 +46,19 @@ impl Migration<'_> {
         self.volumes()
             .find_same(&relocated.volume.name, &relocated.volume.uid)
             .await
+    }
+
+    /// Like [`Self::old_volume`], but also `None` if another user has taken it from the member. The
+    /// run then ends without changing that volume.
+    pub(super) async fn own_old_volume(
+        &self,
+        relocated: &RelocatedClaim,
+    ) -> Result<Option<Pv>, ClusterError> {
+        let found = self.old_volume(relocated).await?;
+        Ok(found.filter(|volume| {
+            volume.is_claimed_in(&self.workload.namespace)
+                && member_claim(volume) == relocated.claim.name
+        }))
     }
 
     /// Reads the PVC of a new volume.
@@ -87,14 +98,51 @@ impl Migration<'_> {
             return Ok(provisioning_status(&found));
         }
 
-        let mut claim = self.copy_claim_manifest(relocated, old).await?;
-        if let Some(volume) = self.new_volume(relocated).await? {
+        let claim = self.copy_claim_manifest(relocated, old).await?;
+        let created = if let Some(volume) = self.new_volume(relocated).await? {
             self.bind_to_claim(&volume, &relocated.copy_claim_name())
                 .await?;
-            claim["spec"]["volumeName"] = json!(volume.name());
+            self.bindings().create_claim(&volume, claim).await
+        } else {
+            self.ownership().create_claim(&claim).await
+        };
+        let Err(error) = created else {
+            return Ok(None);
+        };
+        if error.is_quota_exceeded() && self.delete_keepers_of_fence().await? {
+            // A quota counts a deleted PVC for a moment.
+            let name = relocated.copy_claim_name();
+            return Ok(Some(format!(
+                "a ResourceQuota has no room for pvc/{name} yet"
+            )));
         }
-        self.claims().create(&claim).await?;
-        Ok(None)
+        Err(error)
+    }
+
+    /// Frees the quota of a fenced member's keepers until the end of the run; `false` if it has
+    /// none to free. The reservation alone keeps a volume fenced.
+    async fn delete_keepers_of_fence(&self) -> Result<bool, ClusterError> {
+        let bindings = self.bindings();
+        let mut has_freed = false;
+        for relocated in &self.relocation.claims {
+            let Some(volume) = self.old_volume(relocated).await? else {
+                continue;
+            };
+            // A terminating PV exists only as long as it is bound.
+            if !is_fenced(&volume) || !bindings.is_in_namespace(&volume) || volume.is_terminating()
+            {
+                continue;
+            }
+            let fence = Fence {
+                bindings,
+                volumes: &[],
+            };
+            fence.require_unused(volume.claim_name()).await?;
+            self.bind_to_claim(&volume, volume.claim_name()).await?;
+            bindings.delete_keepers(&volume, None).await?;
+            has_freed = true;
+        }
+        Ok(has_freed)
     }
 
     /// The manifest of the PVC that provisions a new volume. `old` is the member's PVC.
@@ -161,7 +209,7 @@ impl Migration<'_> {
         {
             patch["metadata"]["annotations"][STATIC_ANNOTATION] = json!(policy);
         }
-        self.volumes().patch_unchanged(&volume, patch).await
+        self.bindings().patch_volume(&volume, patch).await
     }
 
     /// Finds the new volumes of all PVCs, in their order.
@@ -186,10 +234,7 @@ impl Migration<'_> {
         // Runs in other namespaces can have the same name.
         let is_own = |volume: &Pv| {
             saved_claim(volume).name() == relocated.claim.name
-                && volume
-                    .claim_ref()
-                    .and_then(|claim| claim.namespace.as_deref())
-                    == Some(self.workload.namespace.as_str())
+                && volume.is_claimed_in(&self.workload.namespace)
         };
         found
             .into_iter()
@@ -250,8 +295,8 @@ pub(super) fn has_provisioner(volume: &Pv) -> bool {
 
 /// Names the provisioner and the node of a pending volume.
 fn provisioning_status(claim: &Pvc) -> Option<String> {
-    let node = claim.annotation(SELECTED_NODE)?;
-    let provisioner = claim.annotation(PROVISIONER)?;
+    let node = name_or_quote(claim.annotation(SELECTED_NODE)?);
+    let provisioner = name_or_quote(claim.annotation(PROVISIONER)?);
     if claim.phase() != "Pending" {
         return None;
     }

@@ -90,7 +90,7 @@ fn first_the_pod_is_deleted_created_again_and_scheduled() {
     };
     assert_eq!(
         why(unplaced),
-        "db-2 is not scheduled yet (0/4 nodes are available)"
+        "db-2 is not scheduled yet (\"0/4 nodes are available\")"
     );
     assert_eq!(
         why(|cluster| cluster.gap(Resource::Pods, "forbidden")),
@@ -128,11 +128,11 @@ fn then_its_volumes_are_detached_and_attached_to_its_new_node() {
     let refused = |cluster: &mut TestCluster| {
         recreate_pod(cluster, Some("node-1"));
         let old = &mut cluster.snapshot.attachments[2];
-        (old.meta.deleting, old.problem) = (ago(5), Some("device is busy".to_owned()));
+        (old.meta.deleting, old.problem) = (ago(5), Some("device is busy".into()));
     };
     assert_eq!(
         why(refused),
-        "pv/pv-2 is being detached from node-3 (device is busy)"
+        "pv/pv-2 is being detached from node-3 (\"device is busy\")"
     );
     let free = |cluster: &mut TestCluster| {
         recreate_pod(cluster, Some("node-1"));
@@ -142,11 +142,11 @@ fn then_its_volumes_are_detached_and_attached_to_its_new_node() {
     let attaching = |cluster: &mut TestCluster| {
         run_on_target(cluster);
         let new = &mut cluster.snapshot.attachments[2];
-        (new.attached, new.problem) = (false, Some("quota exceeded".to_owned()));
+        (new.attached, new.problem) = (false, Some("quota exceeded".into()));
     };
     assert_eq!(
         why(attaching),
-        "pv/pv-2 is being attached to node-1 (quota exceeded)"
+        "pv/pv-2 is being attached to node-1 (\"quota exceeded\")"
     );
     let blind = |cluster: &mut TestCluster| {
         run_on_target(cluster);
@@ -165,7 +165,7 @@ fn the_wait_ends_once_the_member_is_ready() {
         cluster.not_ready(2);
         let waiting = Phase::Waiting {
             reason: "ContainerCreating".to_owned(),
-            message: String::new(),
+            message: "".into(),
         };
         cluster.pod(2).container_states[0].now = waiting;
     };

@@ -1,0 +1,57 @@
+//! The steps that may create the pod of a primary in place of the StatefulSet controller.
+//!
+//! This is no effect of its own, because a swap of PVCs needs the pod between two of its requests.
+
+use super::{Effect, Goal, Plan, Stage};
+use crate::model::PodName;
+
+impl Plan {
+    /// [`Self::may_create_pod`], if a step waits for the next pod of that member.
+    pub fn pod_created_in(&self, index: usize) -> Option<&PodName> {
+        let primary = self.may_create_pod.as_ref()?;
+        self.awaits_pod(index, primary).then_some(primary)
+    }
+
+    /// The pod that any step from `first` on may create.
+    pub fn pod_created_from(&self, first: usize) -> Option<&PodName> {
+        (first..self.step_count()).find_map(|index| self.pod_created_in(index))
+    }
+
+    fn awaits_pod(&self, index: usize, primary: &PodName) -> bool {
+        let Some(step) = self.step(index) else {
+            return false;
+        };
+        if let Effect::Release {
+            member,
+            awaits_node,
+        } = &step.effect
+        {
+            return member == primary && (*awaits_node || !step.ensures.is_empty());
+        }
+        if let Effect::Relocate { stage, .. } = &step.effect {
+            return matches!(
+                stage,
+                Stage::Swap | Stage::AwaitMember | Stage::SwapBack | Stage::AllowReturn
+            );
+        }
+        if matches!(step.effect, Effect::Wait { .. }) {
+            let Some(previous) = self.steps().take(index).last() else {
+                // The node has the out-of-service taint already.
+                return matches!(self.goal, Goal::Migrate { .. });
+            };
+            let stops = matches!(
+                previous.effect,
+                Effect::Evict { .. } | Effect::DeletePod { .. } | Effect::OutOfService { .. }
+            );
+            return stops && previous.effect.members() == [primary.as_str()];
+        }
+        // The undo of a migration that reattaches volumes waits for the member in this step.
+        matches!(
+            step.effect,
+            Effect::Cordon {
+                cordoned: false,
+                ..
+            }
+        )
+    }
+}
