@@ -149,7 +149,7 @@ fn the_node_of_the_candidate_has_no_room(db: &Database) {
     );
     db.kubectl("set resources statefulset/db -c postgres --requests=cpu=500m");
     // An exchange is also refused while no pod runs the new template.
-    db.run("restart db-2");
+    db.kubectl("delete pod db-2");
     let cores: u32 = db
         .node_of(1)
         .field("{.status.allocatable.cpu}")
