@@ -839,7 +839,7 @@ impl Change<'_> {
         let WorkloadRef {
             name, namespace, ..
         } = &journals.workload;
-        let back = run
+        let advice = run
             .plan
             .rolling()
             .filter(|rolling| rolling.kind.is_rollout())
@@ -862,11 +862,11 @@ impl Change<'_> {
         } else {
             run.plan.drain()
         };
-        let back = back.or(drain.map(uncordon));
+        let advice = advice.or(drain.map(uncordon));
         if !run.is_unfinished() {
             let message = format!("\"{}\" cannot be undone", run.plan.goal);
             let mut failure = Failure::refused(message);
-            if let Some(hint) = back {
+            if let Some(hint) = advice {
                 failure = failure.hint(hint);
             }
             return Err(failure);
@@ -901,7 +901,7 @@ impl Change<'_> {
             run.plan.id
         ));
         ui.hint("repeat its command to start again");
-        if let Some(hint) = &back {
+        if let Some(hint) = &advice {
             ui.hint(hint);
         }
         Ok(())
