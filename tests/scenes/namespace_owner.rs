@@ -2,7 +2,7 @@
 //! namespace.
 
 use kubectl_stateful::model::{FENCE_FINALIZER, FENCE_LABEL};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::controllers::START;
 use crate::exec::{fails, prints};
@@ -47,16 +47,6 @@ fn fences(scene: &Scene, line: &str) -> Vec<(bool, usize)> {
         }
     }
     found
-}
-
-/// Types the command in the text of an option.
-#[track_caller]
-fn type_fix(scene: &Scene, option: &Value) {
-    let mut parts = option["action"].as_str().unwrap().split('`');
-    let command = parts.find(|part| part.starts_with("kubectl "));
-    scene
-        .shell(command.unwrap_or_else(|| panic!("{option}")))
-        .expect_exit(0);
 }
 
 fn power_off_first_node(scene: &Scene) {
@@ -249,7 +239,7 @@ fn a_terminating_pod_is_not_force_deleted_if_its_successor_is_denied() {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn a_rebuild_needs_a_larger_quota_if_the_keeper_of_the_fence_has_filled_it() {
+fn a_rebuild_needs_a_larger_quota_only_if_the_room_of_the_keeper_is_not_enough() {
     const PVCS: &str = "persistentvolumeclaims";
     let scene = after_failover();
     add_fence_finalizer(&scene, "pods/redis-0");
@@ -259,7 +249,7 @@ fn a_rebuild_needs_a_larger_quota_if_the_keeper_of_the_fence_has_filled_it() {
     );
     fence(&scene, "redis-0");
     let limit = scene.names(PVCS).len();
-    add_quota(&scene, PVCS, limit);
+    add_quota(&scene, PVCS, limit - 1);
 
     let rebuild = [
         "rebuild",
@@ -269,7 +259,7 @@ fn a_rebuild_needs_a_larger_quota_if_the_keeper_of_the_fence_has_filled_it() {
     ];
     let refusal = dry_run(&scene, &rebuild).expect_exit(4);
     assert!(!refusal.contains("stateful cleanup"), "{refusal:?}");
-    assert_needs_quota(&scene, &rebuild, PVCS, limit + 1);
+    assert_needs_quota(&scene, &rebuild, PVCS, limit);
 }
 
 /// db-0 is terminating on a node that is off, and its conditions do not show that.
@@ -335,8 +325,7 @@ fn the_fence_of_an_administrator_is_no_lost_volume() {
 }
 
 #[test]
-#[ignore = "needs kubectl"]
-fn a_fenced_member_whose_volume_was_deleted_gets_a_new_one() {
+fn status_suggests_the_rebuild_of_a_fenced_member_whose_volume_was_deleted() {
     const CLAIM: &str = "persistentvolumeclaims/data-redis-0";
     let scene = with_fenced_volume();
     let old = scene.object(CLAIM);
@@ -350,12 +339,10 @@ fn a_fenced_member_whose_volume_was_deleted_gets_a_new_one() {
         cluster.has_scheduler = true;
     });
 
-    type_fix(
-        &scene,
-        &finding(&scene.status("redis"), "member-fenced")["options"][0],
+    // `dead_ends` runs such a rebuild until the member has its new volume.
+    assert_eq!(
+        finding(&scene.status("redis"), "member-fenced")["options"][0]["command"],
+        "kubectl stateful rebuild redis-0 -n shop"
     );
-    assert_ne!(
-        scene.object(CLAIM)["metadata"]["uid"],
-        old["metadata"]["uid"]
-    );
+    dry_run(&scene, &["rebuild", "redis-0", "--yes"]).expect_exit(0);
 }
