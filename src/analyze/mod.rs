@@ -15,7 +15,6 @@ pub mod report;
 pub(crate) mod tests;
 
 pub use facts::grouping::{group_all, group_by_links, group_by_objects};
-pub(crate) use facts::index::selects_labels;
 pub(crate) use facts::leadership::find_diverged;
 pub(crate) use facts::owners::gitops_owner;
 pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
@@ -27,8 +26,8 @@ pub(crate) use facts::state::{broken_reason, is_kubelet_silent, start_failure};
 use itertools::Itertools;
 
 use crate::model::{
-    Code, ContainerName, Finding, NodeName, Phase, Pod, Probe, Recognised, Snapshot, Topology, Uid,
-    Workload, WritePause, Writes,
+    Code, ContainerName, Finding, NodeName, Phase, Pod, PodName, Probe, Recognised, Snapshot,
+    Topology, Uid, Workload, Writes,
 };
 use facts::context::{DatabaseContext, SetContext};
 use facts::index::Index;
@@ -177,10 +176,10 @@ impl<'a> Analysis<'a> {
     }
 
     /// Whether the clients of a database can write, although a journal shows a pause.
-    pub fn writes(&self, sets: &[&Workload], pause: &WritePause) -> Writes {
+    pub fn writes(&self, sets: &[&Workload], primary: Option<&PodName>) -> Writes {
         let analysed = self.database(sets);
         let database = DatabaseContext::new(&self.index, sets);
-        findings::pause::writes(&database, &analysed.topology, &analysed.sets, pause)
+        findings::pause::writes(&database, &analysed.topology, &analysed.sets, primary)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Lists of objects, in the order of their ordinals.
 
-use crate::model::parse_ordinal;
+use crate::model::split_ordinal;
 use crate::phrase;
 
 /// Runs of at least this many consecutive ordinals are written as a range.
@@ -48,12 +48,9 @@ pub(super) fn natural_sort_key(name: &str) -> (&str, Option<u32>) {
 }
 
 fn split(name: &str) -> (&str, Option<u32>, &str) {
-    match name
-        .rsplit_once('-')
-        .map(|(stem, end)| (stem, parse_ordinal(end)))
-    {
-        Some((stem, Some(ordinal))) => (stem, Some(ordinal), name),
-        _ => (name, None, name),
+    match split_ordinal(name) {
+        Some((stem, ordinal)) => (stem, Some(ordinal), name),
+        None => (name, None, name),
     }
 }
 

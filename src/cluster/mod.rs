@@ -38,7 +38,7 @@ pub(crate) use list::Filter;
 pub use list::Scope;
 pub(crate) use ownership::{NamedBy, NodeChange, Ownership};
 pub(crate) use stopwatch::Stopwatch;
-pub(crate) use stored::{Pv, Pvc, Stored};
+pub(crate) use stored::{Pv, Pvc, Stored, elements};
 
 use crate::wire;
 

@@ -2,8 +2,8 @@
 //!
 //! These requests reach beyond a namespace, and may be sent with an administrator's rights. The
 //! owner of a namespace writes its journals, its templates, the `volumeName` of a PVC and the
-//! `nodeName` of a pod, so none of those is a proof. The proofs are PVs, Nodes, the status that a
-//! kubelet reports, and the pods that have passed admission.
+//! `nodeName` of a pod, so none of those is a proof. The proofs are the `claimRef` of a PV, Nodes,
+//! the status that a kubelet reports, and the pods that have passed admission.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -12,14 +12,14 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use super::{Api, Cluster, ClusterError, MANAGER, Pv, Pvc, RequestMode, Stored};
+use super::{Api, Cluster, ClusterError, MANAGER, Pv, Pvc, RequestMode, Stored, elements};
 use crate::model::{
-    Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, SchedulingRules,
-    Taint, Toleration, Uid, kept_claim, parse_ordinal, relocation_taint_value,
+    Namespace, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, SchedulingRules, Taint, Toleration, Uid,
+    original_claim, parse_ordinal, relocation_taint_value,
 };
 use crate::phrase::text;
 
-/// The start of the names of helper pods, copy pods and temporary PVCs.
+/// The start of the names of helper pods and copy pods.
 const CREATED_PREFIX: &str = "kubectl-stateful-";
 
 /// The start of the taints that describe the state of a node, and reserve it for nobody.
@@ -156,8 +156,7 @@ impl<'a> Ownership<'a> {
     /// Whether a field of a node was last set by [`OwnedNode::patch_as_database`].
     fn manages(&self, node: &Stored<Node>, field: &str) -> bool {
         let manager = self.field_manager();
-        list(&node.json()["metadata"]["managedFields"])
-            .iter()
+        elements(&node.json()["metadata"]["managedFields"])
             .any(|entry| entry["manager"] == manager && entry["fieldsV1"].pointer(field).is_some())
     }
 
@@ -274,14 +273,10 @@ impl<'a> Ownership<'a> {
         change: NodeChange<'_>,
     ) -> Result<bool, ClusterError> {
         match change {
-            NodeChange::Uncordon if self.manages(node, "/f:spec/f:unschedulable") => Ok(true),
-            NodeChange::RemoveAnnotation if self.manages(node, "/f:metadata/f:annotations") => {
-                Ok(true)
-            }
-            NodeChange::Cordon
-            | NodeChange::Uncordon
-            | NodeChange::RemoveAnnotation
-            | NodeChange::AddTaint => self.uses_node(node.name()).await,
+            // A pod on the node gives no right to end the maintenance of an administrator.
+            NodeChange::Uncordon => Ok(self.manages(node, "/f:spec/f:unschedulable")),
+            NodeChange::RemoveAnnotation => Ok(self.manages(node, "/f:metadata/f:annotations")),
+            NodeChange::Cordon | NodeChange::AddTaint => self.uses_node(node.name()).await,
             NodeChange::RemoveTaint(key) => {
                 let value = Some(self.taint_value());
                 Ok(node
@@ -290,64 +285,29 @@ impl<'a> Ownership<'a> {
                     .any(|taint| taint.key == key && taint.value == value))
             }
             NodeChange::ReturnToService(member) => {
-                let labels = OUT_OF_SERVICE_LABELS.map(|key| node.label(key));
-                Ok(labels == [Some(self.namespace.as_str()), Some(member)])
+                Ok(node.out_of_service_for() == Some((self.namespace.as_str(), member)))
             }
         }
     }
 
-    /// Whether the database has a pod or a local volume on a node, or had one during this command.
+    /// Whether the database has a started pod on a node, or had one during this command. A local
+    /// volume proves nothing: the annotation `selected-node` of a PVC provisions one on any node.
     async fn uses_node(&self, name: &str) -> Result<bool, ClusterError> {
         let key = [self.namespace.as_str(), self.name, name].map(str::to_owned);
         if self.cluster.used_nodes.borrow().contains(&key) {
             return Ok(true);
         }
 
-        let is_used = self.uses_node_now(name).await?;
+        let is_used = has_run_on(&self.read_pods().await?, name);
         if is_used {
             self.cluster.used_nodes.borrow_mut().insert(key);
         }
         Ok(is_used)
     }
 
-    async fn uses_node_now(&self, name: &str) -> Result<bool, ClusterError> {
-        let pods = self.read_pods().await?;
-        if has_run_on(&pods, name) {
-            return Ok(true);
-        }
-
-        match Box::pin(self.has_usable_volume_on(name, &pods)).await {
-            Err(ClusterError::Forbidden { .. } | ClusterError::NotFound(_)) => Ok(false),
-            answer => answer,
-        }
-    }
-
-    async fn has_usable_volume_on(
-        &self,
-        name: &str,
-        pods: &[Stored<Pod>],
-    ) -> Result<bool, ClusterError> {
-        // An annotation on a PVC provisions a volume on any node, without the admission of a pod.
-        let node = self.nodes().get(name).await?;
-        if reserving_taint(&node, pods).is_some() {
-            return Ok(false);
-        }
-
-        let sets = self.read_sets().await?;
-        let volumes = self
-            .cluster
-            .cluster_scoped::<PersistentVolume>()
-            .list()
-            .await?;
-        Ok(volumes
-            .iter()
-            .any(|volume| self.is_claimed_by(volume, &sets) && is_pinned_to(volume, &node)))
-    }
-
     /// Whether a PV refers to a PVC of these StatefulSets, to its keeper, or to its temporary PVC.
     fn is_claimed_by(&self, volume: &Pv, sets: &[Stored<StatefulSet>]) -> bool {
-        let claim = kept_claim(volume.claim_name()).unwrap_or(volume.claim_name());
-        let claim = claim.strip_prefix(CREATED_PREFIX).unwrap_or(claim);
+        let claim = original_claim(volume.claim_name());
         volume.is_claimed_in(self.namespace) && sets.iter().any(|set| has_claim(set, claim))
     }
 
@@ -407,15 +367,14 @@ fn refused_claim(manifest: &Value, reason: &str) -> ClusterError {
 /// Whether a StatefulSet gives a PVC of this name to a member.
 fn has_claim(set: &Stored<StatefulSet>, claim: &str) -> bool {
     let spec = &set.json()["spec"];
-    for template in list(&spec["volumeClaimTemplates"]) {
+    for template in elements(&spec["volumeClaimTemplates"]) {
         let stem = format!("{}-{}-", string(&template["metadata"]["name"]), set.name());
         if claim.strip_prefix(&stem).and_then(parse_ordinal).is_some() {
             return true;
         }
     }
 
-    list(&spec["template"]["spec"]["volumes"])
-        .iter()
+    elements(&spec["template"]["spec"]["volumes"])
         .any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim)
 }
 
@@ -428,30 +387,10 @@ fn has_run_on(pods: &[Stored<Pod>], node: &str) -> bool {
 
 fn has_started(pod: &Stored<Pod>) -> bool {
     let status = &pod.json()["status"];
-    let mut containers = list(&status["initContainerStatuses"])
-        .iter()
-        .chain(list(&status["containerStatuses"]));
+    let mut containers =
+        elements(&status["initContainerStatuses"]).chain(elements(&status["containerStatuses"]));
     matches!(pod.phase(), "Running" | "Succeeded")
         || containers.any(|container| container["containerID"].is_string())
-}
-
-/// Whether the node affinity of a PV names this node. A zone proves nothing about one node.
-fn is_pinned_to(volume: &Pv, node: &Stored<Node>) -> bool {
-    let hostname = node.label("kubernetes.io/hostname").unwrap_or(node.name());
-    for term in list(&volume.json()["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]) {
-        for requirement in list(&term["matchExpressions"])
-            .iter()
-            .chain(list(&term["matchFields"]))
-        {
-            if requirement["operator"] == "In"
-                && let [value] = list(&requirement["values"])
-                && [node.name(), hostname].contains(&string(value))
-            {
-                return true;
-            }
-        }
-    }
-    false
 }
 
 /// The specs of the members. The other pods were admitted with the rights of a user of this
@@ -489,7 +428,7 @@ fn limit_classes(spec: &mut Value, pods: &[Stored<Pod>]) {
 fn admitted_tolerations(pods: &[Stored<Pod>]) -> Vec<Value> {
     let mut admitted = Vec::new();
     for spec in admitted_specs(pods) {
-        for toleration in list(&spec["tolerations"]) {
+        for toleration in elements(&spec["tolerations"]) {
             if !admitted.contains(toleration) {
                 admitted.push(toleration.clone());
             }
@@ -529,8 +468,4 @@ fn reserving_taint(node: &Stored<Node>, pods: &[Stored<Pod>]) -> Option<String> 
 /// A field that is empty if it is missing.
 fn string(field: &Value) -> &str {
     field.as_str().unwrap_or_default()
-}
-
-fn list(field: &Value) -> &[Value] {
-    field.as_array().map_or(&[], Vec::as_slice)
 }

@@ -14,7 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::model::{Namespace, Uid, is_terminal_phase};
+use crate::model::{
+    Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, Uid,
+    is_terminal_phase,
+};
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire::parse_bytes;
 
@@ -314,6 +317,11 @@ impl Pv {
     }
 }
 
+/// The elements of a JSON list, which may be missing.
+pub(crate) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
 fn storage_bytes(resources: &BTreeMap<String, Quantity>) -> Option<u64> {
     parse_bytes(&resources.get("storage")?.0)
 }
@@ -329,6 +337,19 @@ impl Stored<Node> {
 
     pub(crate) fn is_cordoned(&self) -> bool {
         self.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true)
+    }
+
+    /// The namespace and the pod for which this program added the current out-of-service taint.
+    pub(crate) fn out_of_service_for(&self) -> Option<(&str, &str)> {
+        let is_own = |taint: &Taint| {
+            taint.key == OUT_OF_SERVICE_TAINT
+                && taint.value.as_deref() == Some(OUT_OF_SERVICE_VALUE)
+        };
+        if !self.taints().iter().any(is_own) {
+            return None;
+        }
+        let [namespace, pod] = OUT_OF_SERVICE_LABELS.map(|key| self.label(key));
+        namespace.zip(pod)
     }
 
     pub(crate) fn taints(&self) -> &[Taint] {

@@ -13,8 +13,8 @@ use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engines;
 use crate::model::{
-    Answer, ContainerName, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
-    RecipientKind, Resource, Snapshot, Uid, Workload, parse_ordinal,
+    Answer, ContainerName, Database, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
+    RecipientKind, Resource, Snapshot, Uid, Workload, split_ordinal,
 };
 
 /// How many members of a namespace are queried concurrently. Each query holds a connection of the
@@ -78,7 +78,8 @@ impl SharedTimeout {
 /// never fails the whole: it becomes a gap or a failed answer.
 ///
 /// The StatefulSets of pods that the answers name as members are added to the selection, and
-/// queried too. Databases that are too large are removed from it.
+/// queried too; they stay unless their own answers disagree. Databases that are too large are
+/// removed from it.
 pub async fn probe_members(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -97,25 +98,51 @@ pub async fn probe_members(
         .map(|set| set.meta.uid.clone())
         .collect();
     Box::pin(probe_selected(cluster, request, snapshot, progress)).await;
-    snapshot.workloads.append(unselected);
-    group_by_links(
-        snapshot,
-        &Criteria {
-            max_lag_bytes: 0,
-            engine: request.engine.clone(),
-        },
-    );
-    *unselected = snapshot.select(|set| selected.contains(&set.meta.uid));
-    // The answers may have joined databases.
-    snapshot.skip_oversized();
-    let queried: Vec<Workload> = snapshot
+
+    let criteria = Criteria {
+        max_lag_bytes: 0,
+        engine: request.engine.clone(),
+    };
+    let by_objects: BTreeMap<Uid, Option<Database>> = snapshot
         .workloads
-        .extract_if(.., |set| selected.contains(&set.meta.uid))
+        .iter()
+        .chain(unselected.iter())
+        .map(|set| (set.meta.uid.clone(), set.database.clone()))
         .collect();
-    if !snapshot.workloads.is_empty() {
+    let mut queried = selected.clone();
+    // Each round but the last queries another StatefulSet.
+    loop {
+        snapshot.workloads.append(unselected);
+        for set in &mut snapshot.workloads {
+            set.database = by_objects.get(&set.meta.uid).cloned().flatten();
+        }
+        group_by_links(snapshot, &criteria);
+        *unselected = snapshot.select(|set| selected.contains(&set.meta.uid));
+        // The answers may have joined databases.
+        snapshot.skip_oversized();
+
+        let is_queried = |set: &Workload| queried.contains(&set.meta.uid);
+        if snapshot.workloads.iter().all(is_queried) {
+            break;
+        }
+        let done: Vec<Workload> = snapshot
+            .workloads
+            .extract_if(.., |set| is_queried(set))
+            .collect();
+        queried.extend(snapshot.workloads.iter().map(|set| set.meta.uid.clone()));
         Box::pin(probe_selected(cluster, request, snapshot, progress)).await;
+        snapshot.workloads.extend(done);
     }
-    snapshot.workloads.extend(queried);
+
+    // The answers of another database must not reach a report.
+    for set in unselected
+        .iter()
+        .filter(|set| queried.contains(&set.meta.uid))
+    {
+        snapshot.probes.retain(|output| {
+            output.namespace != set.meta.namespace || set.ordinal_of(output.pod.as_str()).is_none()
+        });
+    }
     snapshot.sort();
 }
 
@@ -405,7 +432,7 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
 
 /// The ordinal at the end of the name of a pod.
 fn ordinal(pod: &Pod) -> Option<u32> {
-    parse_ordinal(pod.meta.name.rsplit_once('-')?.1)
+    split_ordinal(&pod.meta.name).map(|(_, ordinal)| ordinal)
 }
 
 #[cfg(test)]

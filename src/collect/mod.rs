@@ -412,6 +412,15 @@ async fn read_nodes_of_overdue(
         .filter(overdue)
         .filter_map(|pod| pod.node.clone())
         .collect();
+    read_nodes(cluster, snapshot, nodes).await
+}
+
+/// Adds these nodes to a snapshot, or a gap if the user may not read them.
+pub(crate) async fn read_nodes(
+    cluster: &Cluster,
+    snapshot: &mut Snapshot,
+    nodes: BTreeSet<NodeName>,
+) -> Result<(), ClusterError> {
     for node in nodes {
         let named = format!("metadata.name={node}");
         let filter = Filter {

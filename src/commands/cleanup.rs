@@ -17,8 +17,8 @@ use crate::cluster::{Cluster, ClusterError, RequestMode, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, KEEPER_LABEL, Namespace,
-    OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule,
-    WorkloadName, kept_claim, parse_ordinal, relocation_taint_value,
+    OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule, WorkloadName, kept_claim,
+    relocation_taint_value, split_ordinal,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Origin, Run, WorkloadRef};
@@ -188,10 +188,7 @@ async fn held_pods(
 ) -> Result<Vec<Text>, ClusterError> {
     let mut found = Vec::new();
     for pod in cluster.namespaced::<Pod>(namespace).list().await? {
-        let is_member = pod
-            .name()
-            .rsplit_once('-')
-            .is_some_and(|(stem, _)| stem == set.as_str());
+        let is_member = split_ordinal(pod.name()).is_some_and(|(stem, _)| stem == set.as_str());
         for finalizer in [HOLD_FINALIZER, FENCE_FINALIZER] {
             if is_member && pod.has_finalizer(finalizer) {
                 found.push(release_hint(pod.name(), namespace, finalizer));
@@ -218,9 +215,8 @@ async fn leftovers(
 ) -> Result<Vec<Text>, ClusterError> {
     // The name of a pod, or of one of its PVCs.
     let belongs_to = |name: &str, set: &str| {
-        name.rsplit_once('-').is_some_and(|(stem, end)| {
-            parse_ordinal(end).is_some() && (stem == set || stem.ends_with(&format!("-{set}")))
-        })
+        split_ordinal(name)
+            .is_some_and(|(stem, _)| stem == set || stem.ends_with(&format!("-{set}")))
     };
     // The PVCs of `orders-db` end like those of `db`.
     let existing = cluster.namespaced::<StatefulSet>(namespace).list().await?;
@@ -237,9 +233,11 @@ async fn leftovers(
         let own = node.taints().iter().filter(|taint| {
             taint.key.starts_with(RELOCATION_TAINT) && taint.value.as_ref() == Some(&taint_value)
         });
-        let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS.map(|key| node.label(key));
-        let is_out_of_service =
-            of_namespace == Some(namespace.as_str()) && of_pod.is_some_and(is_of_member);
+        let is_out_of_service = node
+            .out_of_service_for()
+            .is_some_and(|(of_namespace, pod)| {
+                of_namespace == namespace.as_str() && is_of_member(pod)
+            });
         let name = node.name();
         let mut keys: Vec<&str> = own.map(|taint| taint.key.as_str()).collect();
         if is_out_of_service {

@@ -20,7 +20,7 @@ use crate::plan::{Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, VolumeCho
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
 use crate::view::run_list::RunList;
-use crate::view::{Layout, Screen, history, json};
+use crate::view::{Layout, Screen, foreign, history, json};
 
 /// Arguments of `resume` and `undo`.
 #[derive(Clone, Debug, clap::Args)]
@@ -410,13 +410,11 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let mut text = plan::plan(&run.plan, Detail::Checks, &screen);
-        if run.is_foreign() {
-            warn_foreign(&context.ui, &run);
-            text += &plan::footprint(&run.plan, &run.plan.footprint(), &screen);
-        }
-        text.push('\n');
-        text += &plan::run(&run, &screen);
+        let text = if run.is_foreign() {
+            foreign::run(&run.plan, &run, Detail::Checks, &screen)
+        } else {
+            plan::plan(&run.plan, Detail::Checks, &screen) + "\n" + &plan::run(&run, &screen)
+        };
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use crate::model::{Answer, Known, Pod, ProbeOutput};
-use crate::phrase::Quote;
+use crate::phrase::{Quote, name_or_quote};
 
 /// Replaces free text in a snapshot.
 pub(crate) const REMOVED: &str = "(removed)";
@@ -54,8 +54,13 @@ pub(crate) fn unexpected(text: impl Display) -> String {
     format!("unexpected output: {}", quoted(&format!("{text}")))
 }
 
-/// Makes a name or a state from a server fit into a message: masked, without repeated blanks, and
-/// of limited length.
+/// A name from a server, which its users may have chosen. It is quoted unless it is one word.
+pub(crate) fn identifier(text: &str) -> String {
+    name_or_quote(one_line(text))
+}
+
+/// Makes a state or a description from a server fit into a message: masked, without repeated
+/// blanks, and of limited length.
 pub(crate) fn one_line(text: &str) -> String {
     let collapsed = Quote::new(text)
         .unmarked()

@@ -2,7 +2,7 @@
 //! Ordinary users of a database choose some of them.
 
 use crate::model::{CopyState, Known, Topology};
-use crate::phrase::{Quote, mask};
+use crate::phrase::{Quote, mask, name_or_quote};
 
 pub(super) fn mask_texts(topology: &mut Topology) {
     let (Known::Value(version) | Known::Unknown(version)) = &mut topology.version;
@@ -15,19 +15,20 @@ pub(super) fn mask_texts(topology: &mut Topology) {
         texts.extend(names);
     }
 
+    let mut identifiers: Vec<&mut String> = Vec::new();
     for member in &mut topology.members {
         let fields = [
             &mut member.name,
             &mut member.shown_as,
             &mut member.share,
-            &mut member.source,
             &mut member.replication,
             &mut member.position,
             &mut member.unshared,
             &mut member.system_id,
-            &mut member.slot,
         ];
         texts.extend(fields.into_iter().flatten());
+        identifiers.extend(&mut member.source);
+        identifiers.extend(&mut member.slot);
         texts.extend(member.followers.iter_mut().flatten());
         texts.extend(member.follower_addresses.iter_mut().map(|(name, _)| name));
         if let Known::Unknown(why) = &mut member.role {
@@ -35,7 +36,7 @@ pub(super) fn mask_texts(topology: &mut Topology) {
         }
     }
     for slot in &mut topology.slots {
-        texts.push(&mut slot.name);
+        identifiers.push(&mut slot.name);
         texts.extend(&mut slot.state);
     }
     for part in &mut topology.parts {
@@ -60,6 +61,9 @@ pub(super) fn mask_texts(topology: &mut Topology) {
         objection.reason = mask(&objection.reason);
     }
 
+    for name in identifiers {
+        *name = name_or_quote(name.as_str());
+    }
     for text in texts {
         Quote::new(text).unmarked().clone_into(text);
     }

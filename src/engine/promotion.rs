@@ -27,6 +27,8 @@ pub struct Promoter {
     /// Returns the primary that a candidate would replace, if there are several primaries, each for
     /// a part of the data.
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
+    /// How many replicas a member's settings require for a write, once it is the primary.
+    pub required_replicas: fn(&ProbeAnswers<'_>, &PodName) -> Option<u32>,
     pub manager: FailoverManager,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
@@ -82,6 +84,7 @@ impl Promoter {
             repair: |_, _| None,
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
+            required_replicas: |_, _| None,
             manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
             why_primary_stays: |_, _, _| None,

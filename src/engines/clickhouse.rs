@@ -7,7 +7,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
@@ -112,7 +112,7 @@ const MAX_DELAY: u64 = 300;
 
 impl Table {
     fn path(&self) -> String {
-        one_line(&format!("{}.{}", self.database, self.name))
+        identifier(&format!("{}.{}", self.database, self.name))
     }
 
     /// Whether the replica is connected to Keeper, and thus knows the others.
@@ -181,7 +181,7 @@ impl Server {
             return Err("unexpected output: no version".to_owned());
         }
         Ok(Self {
-            version: one_line(version),
+            version: identifier(version),
             tables: parse_tables(&sections),
             local_tables: count_local_tables(&sections),
             connections: sections

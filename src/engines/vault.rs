@@ -6,7 +6,7 @@
 
 use serde::Deserialize;
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
@@ -374,7 +374,7 @@ fn voting_group<'a>(probed_pods: &ProbedPods<'a, Answer>) -> VotingGroup<'a> {
 fn voting_member(peer: &ListedPeer) -> VotingMember {
     VotingMember {
         id: peer.node_id.clone(),
-        name: one_line(&peer.node_id),
+        name: identifier(&peer.node_id),
         is_voter: peer.voter,
         reachable: Known::unknown("no pod of this StatefulSet"),
         hosts: vec![host(&peer.address).to_owned(), peer.node_id.clone()],

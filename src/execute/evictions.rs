@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::cluster::Stopwatch;
-use crate::model::{Known, Phase, Pod, Snapshot};
+use crate::model::{ContainerName, Phase, Pod};
 use crate::plan::ObjectRef;
 
 /// The exit code after SIGKILL.
@@ -22,9 +22,9 @@ pub(super) struct Eviction {
     pod: ObjectRef,
     since: Stopwatch,
     grace: Duration,
-    /// How long after the eviction it was last seen with a running container.
+    /// How long after the eviction it was last seen with a running server.
     seen_running: Duration,
-    /// Whether the kubelet has reported the end of all containers.
+    /// Whether the kubelet has reported the end of the server.
     has_stopped: bool,
     killed: Option<String>,
 }
@@ -41,16 +41,21 @@ impl Eviction {
         }
     }
 
-    /// Notes the state of the pod in a snapshot that has the pods.
-    pub(super) fn observe(&mut self, snapshot: &Snapshot) {
-        let Known::Value(Some(Pod {
-            container_states, ..
-        })) = snapshot.pod(&self.pod.uid)
-        else {
-            return;
-        };
+    pub(super) fn is_of(&self, pod: &Pod) -> bool {
+        self.pod.uid == pod.meta.uid
+    }
 
-        let containers = || container_states.iter().filter(|container| !container.init);
+    /// Notes the state of the evicted pod. A killed sidecar does no harm to the data, so the other
+    /// containers count only if that of the `server` is unknown.
+    pub(super) fn observe(&mut self, pod: &Pod, server: Option<&ContainerName>) {
+        let containers = || {
+            pod.container_states
+                .iter()
+                .filter(|container| match server {
+                    Some(name) => container.name == *name,
+                    None => !container.init,
+                })
+        };
         self.has_stopped = containers().all(|container| matches!(container.now, Phase::Ended(_)));
         if !self.has_stopped {
             self.seen_running = self.since.elapsed();
@@ -61,12 +66,12 @@ impl Eviction {
         self.killed = killed.map(|container| container.name.to_string());
     }
 
-    /// Whether this is the eviction of the pod, and its containers still have time to stop.
+    /// Whether this is the eviction of the pod, and its server still has time to stop.
     pub(super) fn is_stopping(&self, pod: &Pod) -> bool {
-        self.pod.uid == pod.meta.uid && !self.has_stopped && self.since.elapsed() < self.grace
+        self.is_of(pod) && !self.has_stopped && self.since.elapsed() < self.grace
     }
 
-    /// The warning, if a container was killed.
+    /// The warning, if the server was killed.
     pub(super) fn kill(&self) -> Option<String> {
         let pod = &self.pod.name;
         let seconds = self.grace.as_secs();
@@ -81,5 +86,36 @@ impl Eviction {
             "{what}: it did not stop within its grace period of {seconds} s, so the server may \
              have needed a crash recovery; check that it gets the stop signal, and has enough time"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{ContainerState, End};
+
+    #[test]
+    fn a_killed_sidecar_is_no_crash_of_the_server() {
+        let ended = |name: &str, exit_code| ContainerState {
+            name: name.into(),
+            now: Phase::Ended(End {
+                exit_code,
+                ..End::default()
+            }),
+            ..ContainerState::default()
+        };
+        let pod = Pod {
+            container_states: vec![ended("stopped", 0), ended("killed", KILLED)],
+            ..Pod::default()
+        };
+        for (server, warns) in [
+            (Some("stopped"), false),
+            (Some("killed"), true),
+            (None, true),
+        ] {
+            let mut eviction = Eviction::begin(ObjectRef::of(&pod.meta), Duration::from_secs(30));
+            eviction.observe(&pod, server.map(ContainerName::from).as_ref());
+            assert_eq!(eviction.kill().is_some(), warns, "{server:?}");
+        }
     }
 }

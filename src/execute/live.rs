@@ -1,6 +1,7 @@
 //! Executes a plan on a cluster.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -19,19 +20,22 @@ use super::effects::{
     StageProgress, nodes, replacement, resize, rollout, routing, statefulset, volume_snapshots,
 };
 use super::evictions::Eviction;
+use super::late_start::{LateStart, USUAL_START};
 use super::preflight::{self, Preflight, Remaining};
 use super::target::{ExecutionTarget, SendError, send_sequentially};
-use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope};
+use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope, Stored};
 use crate::collect::{self, Keep, Probing, ReadRequest};
+use crate::journal::JournalError;
 use crate::model::{
     AddressList, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe,
-    RecipientKind, Script, Snapshot, UNREADABLE,
+    RecipientKind, Script, Snapshot, UNREADABLE, Workload,
 };
 use crate::phrase::{Quote, Text, kubectl, text};
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation,
-    Phase, Plan, Process, Relocation, RequiredReads, Stage, Timeout,
+    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan,
+    Process, Relocation, RequiredReads, Stage, Timeout,
 };
+use crate::planner::Awaited;
 use crate::{engines, planner};
 
 /// Timeout of a probe while a plan waits, unless the plan has its own.
@@ -42,9 +46,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A released member usually has a pod on a node within this time.
-const USUAL_START: Duration = Duration::from_secs(5);
 
 /// Writes a line from its standard input to the file $1, readable only by its owner.
 const SAVE_LINE: &str = r#"umask 077
@@ -64,6 +65,8 @@ pub struct LiveCluster<'a> {
     reports: RefCell<Vec<String>>,
     /// When a released member that has not started was last checked for obstacles.
     start_checked: Cell<Option<Instant>>,
+    /// The members whose pending pod was replaced because of its requests.
+    downsized: RefCell<Vec<PodName>>,
 }
 
 impl<'a> LiveCluster<'a> {
@@ -78,6 +81,7 @@ impl<'a> LiveCluster<'a> {
             evictions: RefCell::default(),
             reports: RefCell::default(),
             start_checked: Cell::default(),
+            downsized: RefCell::default(),
         }
     }
 
@@ -377,6 +381,9 @@ impl<'a> LiveCluster<'a> {
         if !self.is_start_overdue() {
             return SendError::RetryLater(why);
         }
+        if Box::pin(self.replace_oversized_pod(member)).await == Ok(true) {
+            return SendError::RetryLater(text!("{member} gets another pod, which requests less"));
+        }
         let snapshot = match self.read_placement().await {
             Ok(snapshot) => snapshot,
             Err(error) => return error.into(),
@@ -406,25 +413,42 @@ impl<'a> LiveCluster<'a> {
             return SendError::RetryLater(why);
         }
 
-        let release = Effect::Release {
-            member: member.clone(),
-            awaits_node: true,
-        };
-        let steps = self
-            .plan
-            .steps()
-            .filter(|step| step.effect == release)
-            .cloned();
-        let start = self.plan.clone().with_phases([Phase::of(steps)]);
-        let target = LiveCluster::new(self.cluster, &start, self.now);
-        let obstacles = match Box::pin(target.preflight(0)).await {
-            Ok(found) => self.plan.overrides().remaining(found),
-            Err(error) => return SendError::RetryLater(text!("{}; {}", why, error.message())),
-        };
-        match obstacles.iter().find(|obstacle| !obstacle.is_unknown()) {
-            Some(obstacle) => SendError::Refused(text!("{}: {}", why, obstacle.full_reason())),
-            None => SendError::RetryLater(why),
+        match Box::pin(self.late_start(member).why_not_created()).await {
+            Ok(Some(cause)) => SendError::Refused(text!("{}: {}", why, cause)),
+            Ok(None) => SendError::RetryLater(why),
+            Err(error) => SendError::RetryLater(text!("{}; {}", why, error.message())),
         }
+    }
+
+    fn late_start<'s>(&'s self, member: &'s PodName) -> LateStart<'s> {
+        LateStart {
+            cluster: self.cluster,
+            plan: self.plan,
+            member,
+            now: self.now,
+        }
+    }
+
+    /// Deletes an unscheduled pod that requests more than its successor would, and returns whether
+    /// it has. Only once: a webhook may treat the controller differently from this user.
+    async fn replace_oversized_pod(&self, member: &PodName) -> Result<bool, ClusterError> {
+        if self.downsized.borrow().contains(member) {
+            return Ok(false);
+        }
+        let Some(pod) = self.hold(member).pod().await? else {
+            return Ok(false);
+        };
+        if pod.node().is_some() || !preflight::is_oversized(self.cluster, self.plan, &pod).await? {
+            return Ok(false);
+        }
+
+        let unchanged = json!({"preconditions": {"resourceVersion": pod.version()}});
+        let pods = self
+            .cluster
+            .namespaced::<core::Pod>(&self.plan.workload.namespace);
+        pods.delete_with(pod.name(), pod.uid(), unchanged).await?;
+        self.downsized.borrow_mut().push(member.clone());
+        Ok(true)
     }
 
     /// Deletes the pod of a member. A forced deletion does not wait until the containers have
@@ -524,21 +548,21 @@ impl<'a> LiveCluster<'a> {
         &self,
         planned: &EndpointTarget,
     ) -> Result<EndpointTarget, SendError> {
-        let Some(pod) = self.recreated_pod(&planned.pod).await? else {
-            // A journal can name any address beside the uid of a real pod.
-            let name = &planned.pod.name;
-            let same = statefulset::member_pod(self.cluster, self.plan, name).await?;
-            let address = same
-                .as_ref()
-                .and_then(|pod| pod.json()["status"]["podIP"].as_str())
-                .ok_or_else(|| SendError::RetryLater(text!("{name} has no address yet")))?;
-            return Ok(EndpointTarget {
-                address: address.to_owned(),
-                ..planned.clone()
-            });
-        };
-        EndpointTarget::of(&pod)
-            .ok_or_else(|| SendError::RetryLater(text!("{} has no address yet", pod.meta.name)))
+        let name = &planned.pod.name;
+        let no_address = || SendError::RetryLater(text!("{name} has no address yet"));
+        let current = statefulset::member_pod(self.cluster, self.plan, name).await?;
+        if let Some(pod) = self.successor(&planned.pod, current.as_ref()).await? {
+            return EndpointTarget::of(&pod).ok_or_else(no_address);
+        }
+
+        // A journal can name any address and node beside the uid of a real pod.
+        let pod = current.ok_or_else(no_address)?;
+        let address = pod.json()["status"]["podIP"].as_str();
+        Ok(EndpointTarget {
+            pod: planned.pod.clone(),
+            address: address.ok_or_else(no_address)?.to_owned(),
+            node: pod.node().ok_or_else(no_address)?.into(),
+        })
     }
 
     async fn evict(&self, pod: &ObjectRef) -> Result<(), SendError> {
@@ -596,8 +620,7 @@ impl<'a> LiveCluster<'a> {
                 .any(|eviction| eviction.is_stopping(pod))
         };
         for (set, pod) in collect::members(snapshot).filter(|(_, pod)| is_stopping(pod)) {
-            let container = engines::container(engine, set, pod, self.plan.container.as_deref());
-            if let Some(container) = container
+            if let Some(container) = self.server_container(set, pod)
                 && let Some(argv) = engine.shutdown_command()
             {
                 let shutdown = Probe {
@@ -615,6 +638,11 @@ impl<'a> LiveCluster<'a> {
                     .await;
             }
         }
+    }
+
+    fn server_container(&self, set: &Workload, pod: &Pod) -> Option<ContainerName> {
+        let engine = engines::by_name(&self.plan.engine)?;
+        engines::container(engine, set, pod, self.plan.container.as_deref())
     }
 
     async fn command<'c>(
@@ -949,6 +977,15 @@ impl<'a> LiveCluster<'a> {
     /// one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
         let current = statefulset::member_pod(self.cluster, self.plan, &pod.name).await?;
+        self.successor(pod, current.as_ref()).await
+    }
+
+    /// Like [`Self::recreated_pod`], once the `current` pod of that name was read.
+    async fn successor(
+        &self,
+        pod: &ObjectRef,
+        current: Option<&Stored<core::Pod>>,
+    ) -> Result<Option<Pod>, SendError> {
         if let Some(current) = current
             && current.uid() == pod.uid.as_str()
         {
@@ -1008,7 +1045,11 @@ impl ExecutionTarget for LiveCluster<'_> {
     async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
         let snapshot = self.read(reads).await?;
         for eviction in self.evictions.borrow_mut().iter_mut() {
-            eviction.observe(&snapshot);
+            for (set, pod) in collect::members(&snapshot) {
+                if eviction.is_of(pod) {
+                    eviction.observe(pod, self.server_container(set, pod).as_ref());
+                }
+            }
         }
         Ok(snapshot)
     }
@@ -1034,28 +1075,68 @@ impl ExecutionTarget for LiveCluster<'_> {
         preflight::volume_users(self.cluster, Remaining::starting_at(self.plan, first)).await
     }
 
-    async fn is_pod_blocked(&self, member: &PodName) -> bool {
-        // The waiting step reports failed reads itself.
-        let found = BlockedMember::find(self.cluster, self.plan, member).await;
-        matches!(found, Ok(Some(_)))
+    async fn dead_node(&self, awaited: &[Awaited]) -> Result<Option<Text>, ClusterError> {
+        let pods = RequiredReads {
+            pods: true,
+            helper_pods: true,
+            ..RequiredReads::default()
+        };
+        let mut snapshot = Box::pin(self.read(pods)).await?;
+
+        let mut nodes = BTreeSet::new();
+        let mut is_unscheduled = false;
+        for need in awaited {
+            if let Awaited::Node(node) = need {
+                nodes.insert(node.clone());
+            } else if let Some(pod) = need.delayed_pod(&snapshot) {
+                nodes.extend(pod.node.clone());
+                is_unscheduled |= pod.node.is_none();
+            }
+        }
+
+        // A wait may take hours, so the lists of the whole cluster are read only if they are
+        // needed.
+        if is_unscheduled {
+            let placement = RequiredReads {
+                claims: true,
+                volumes: true,
+                every_node: true,
+                ..pods
+            };
+            snapshot = Box::pin(self.read(placement)).await?;
+        } else {
+            Box::pin(collect::read_nodes(self.cluster, &mut snapshot, nodes)).await?;
+        }
+        Ok(awaited.iter().find_map(|need| need.obstacle(&snapshot)))
     }
 
-    async fn create_blocked_pod(&self, member: &PodName) -> Result<(), Text> {
-        let found = BlockedMember::find(self.cluster, self.plan, member).await;
-        let Some(blocked) = found.map_err(|error| error.message())? else {
-            return Ok(());
+    async fn create_blocked_pod(
+        &self,
+        member: &PodName,
+        confirm_lock: impl Future<Output = Result<(), JournalError>>,
+    ) -> Result<Option<Text>, JournalError> {
+        // The waiting step reports failed reads itself.
+        let Ok(Some(blocked)) = BlockedMember::find(self.cluster, self.plan, member).await else {
+            return Ok(None);
         };
+        confirm_lock.await?;
+
         let awaited = &blocked.awaited;
         if let Err(error) = blocked.create_pod().await {
-            return Err(text!(
+            return Ok(Some(text!(
                 "{member} gets no pod until {awaited} is ready, and this run cannot create it: {}",
                 error.message()
-            ));
+            )));
         }
         self.reports.borrow_mut().push(format!(
             "created pod/{member} from its template: the StatefulSet was waiting for {awaited}"
         ));
-        Ok(())
+        Ok(None)
+    }
+
+    async fn why_start_is_late(&self, member: &PodName) -> Option<Text> {
+        // The waiting step reports failed reads itself.
+        Box::pin(self.late_start(member).cause()).await.ok()?
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {

@@ -25,6 +25,7 @@
 pub(crate) mod effects;
 mod evictions;
 mod interrupt;
+mod late_start;
 mod live;
 mod polling;
 pub(crate) mod preflight;
@@ -48,7 +49,7 @@ use crate::plan::{
     AppliedWhen, Approved, Check, Effect, Event, JournalEntry, JournalEvent, OUTDATED_DATA_LOSS,
     Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Stage, Step, When,
 };
-use crate::planner;
+use crate::planner::{self, Awaited};
 pub use interrupt::Interrupt;
 pub use live::{LiveCluster, PROBE_TIMEOUT};
 use polling::{Wait, with_ticks};
@@ -131,6 +132,8 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         down_since: None,
         pod_checked: Instant::now(),
         pod_obstacle: None,
+        delay_checked: Instant::now(),
+        delay_cause: None,
     };
 
     let mut index = 0;
@@ -213,6 +216,10 @@ struct Execution<'e, T, J> {
     pod_checked: Instant,
     /// Why that pod could not be created then.
     pod_obstacle: Option<Text>,
+    /// When a step last looked for the cause of a late start.
+    delay_checked: Instant,
+    /// The cause that it found then.
+    delay_cause: Option<Text>,
 }
 
 /// The step with which a run continues.
@@ -656,6 +663,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
+                    self.stop_at_dead_node(&mut wait, || Awaited::by_effect(&step.effect))
+                        .await?;
                     unknown_outcomes = 0;
                     failing_since = None;
 
@@ -691,6 +700,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if self.is_applied(index, step).await? == Applied::Yes {
                 return Ok(Next::Following);
             }
+            self.stop_at_dead_node(&mut wait, || Awaited::by_effect(&step.effect))
+                .await?;
             if unknown_outcomes == MAX_ATTEMPTS {
                 return Err(StopReason::Failed { step: index, why });
             }

@@ -4,8 +4,9 @@ use std::pin::pin;
 use std::slice;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
+use super::late_start::USUAL_START;
 use super::{
     Applied, Execution, ExecutionOptions, ExecutionTarget, FIRST_PAUSE, MAX_BACKOFF, MAX_CHECK_AGE,
     MAX_PAUSE, PROBE_TIMEOUT, StopReason,
@@ -15,7 +16,7 @@ use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
 use crate::phrase::{Text, ToText, text};
 use crate::plan::{Amount, Check, Event, Plan, Progress, RequiredReads, Step, Timeout};
-use crate::planner;
+use crate::planner::{self, Awaited};
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are
 /// outdated.
@@ -26,6 +27,9 @@ const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
 
 /// How often a step checks whether it must create the pod of the primary.
 const POD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a wait looks for a failed node. Most waits end before the first time.
+const NODE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An interval that is short at first, when most waits end. It prolongs a wait by 1% on average.
 fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
@@ -49,8 +53,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let target = self.target;
             let read = async || target.observe(check.required_reads()).await;
             let observed = self.read_with_retries(&wait, read).await?;
-            let why = match observed {
-                Ok(snapshot) => match self.judge(check, &snapshot) {
+            let why = match &observed {
+                Ok(snapshot) => match self.judge(check, snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
                         objection.reason
@@ -59,6 +63,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 },
                 Err(error) => error.to_string(),
             };
+            if let Ok(snapshot) = &observed {
+                let awaited =
+                    || Awaited::by_checks(slice::from_ref(check), self.plan, index, snapshot);
+                self.stop_at_dead_node(&mut wait, awaited).await?;
+            }
             wait.set_reason(format!("checking whether the step is needed: {why}"), None);
             self.wait(&wait, MAX_PAUSE).await?;
         }
@@ -124,6 +133,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Verdict::Fails(objection) => wait.set_reason(objection.reason, objection.measure),
             }
 
+            if let Ok(snapshot) = &observed {
+                let awaited = || Awaited::by_checks(checks, self.plan, index, snapshot);
+                self.stop_at_dead_node(&mut wait, awaited).await?;
+            }
             if can_defer_probes
                 && let Ok(snapshot) = &observed
                 && let Some(check) = self.unmet_without_probes(checks, snapshot)
@@ -273,7 +286,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let step = wait.step;
-        let why = &wait.why;
+        let why = self.explained(wait);
         let time_lost = self
             .target
             .time_lost()
@@ -297,6 +310,30 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             step,
             why: text!("{} ({expired})", why),
         })
+    }
+
+    /// Ends a wait that needs the kubelet of a failed node.
+    pub(super) async fn stop_at_dead_node(
+        &self,
+        wait: &mut Wait,
+        awaited: impl FnOnce() -> Vec<Awaited>,
+    ) -> Result<(), StopReason> {
+        if wait.nodes_checked.elapsed() < NODE_CHECK_INTERVAL {
+            return Ok(());
+        }
+        let awaited = awaited();
+        // The waiting step reports failed reads itself.
+        if !awaited.is_empty()
+            && let Ok(Ok(Some(why))) =
+                timeout(MAX_CHECK_AGE, Box::pin(self.target.dead_node(&awaited))).await
+        {
+            return Err(StopReason::Failed {
+                step: wait.step,
+                why,
+            });
+        }
+        wait.nodes_checked = Instant::now();
+        Ok(())
     }
 
     fn is_past_deadline(&self) -> bool {
@@ -323,10 +360,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Reports the wait and pauses, unless a timeout has expired.
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
+        Box::pin(self.find_delay_cause(wait)).await;
         let step = wait.step;
         let why = match Box::pin(self.create_blocked_pod(step)).await? {
             Some(obstacle) => obstacle,
-            None => wait.why.clone(),
+            None => self.explained(wait),
         };
         self.wait_reason.clone_from(&why);
         (self.options.report)(wait.event(text!(
@@ -335,6 +373,28 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.overdue_note(step).unwrap_or_default()
         )));
         self.pause(step, pause).await
+    }
+
+    /// Looks for the cause if a step has waited unusually long for the next pod of a member. The
+    /// wait continues, because Kubernetes starts the member once the cause is removed.
+    async fn find_delay_cause(&mut self, wait: &Wait) {
+        if wait.elapsed() < USUAL_START {
+            self.delay_cause = None;
+        } else if self.delay_checked.elapsed() >= USUAL_START {
+            self.delay_cause = match self.plan.member_awaited_in(wait.step) {
+                Some(member) => self.target.why_start_is_late(&member).await,
+                None => None,
+            };
+            self.delay_checked = Instant::now();
+        }
+    }
+
+    /// The reason of a wait, with the cause of a late start.
+    fn explained(&self, wait: &Wait) -> Text {
+        match &self.delay_cause {
+            Some(cause) if wait.elapsed() >= USUAL_START => text!("{}: {}", wait.why, cause),
+            Some(_) | None => wait.why.clone(),
+        }
     }
 
     /// Creates the pod of the primary, if the plan shows that for this step and the controller
@@ -350,14 +410,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
 
         if self.pod_checked.elapsed() >= POD_CHECK_INTERVAL {
-            self.pod_obstacle = None;
-            if self.target.is_pod_blocked(member).await {
-                self.journal
-                    .confirm_lock()
-                    .await
-                    .map_err(|why| StopReason::Journal { step: index, why })?;
-                self.pod_obstacle = self.target.create_blocked_pod(member).await.err();
-            }
+            let confirm_lock = Box::pin(self.journal.confirm_lock());
+            self.pod_obstacle = self
+                .target
+                .create_blocked_pod(member, confirm_lock)
+                .await
+                .map_err(|why| StopReason::Journal { step: index, why })?;
             self.pod_checked = Instant::now();
         }
         Ok(self.pod_obstacle.clone())
@@ -389,6 +447,7 @@ pub(super) struct Wait {
     pub(super) why: Text,
     pub(super) timeout: Duration,
     started: Instant,
+    nodes_checked: Instant,
     progress: Option<Amount>,
 }
 
@@ -406,6 +465,7 @@ impl Wait {
             why: why.into(),
             timeout,
             started: Instant::now(),
+            nodes_checked: Instant::now(),
             progress: None,
         }
     }
@@ -490,6 +550,7 @@ mod tests {
             why: Text::default(),
             timeout: Duration::from_secs(9),
             started: Instant::now(),
+            nodes_checked: Instant::now(),
             progress: None,
         }
     }

@@ -5,9 +5,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
+use crate::journal::JournalError;
 use crate::model::{Measure, Objection, PodName, Snapshot};
 use crate::phrase::Text;
 use crate::plan::{Effect, RequiredReads};
+use crate::planner::Awaited;
 
 /// The target of a plan: a cluster, or a simulation in tests.
 #[expect(
@@ -46,17 +48,30 @@ pub trait ExecutionTarget {
         Ok(Vec::new())
     }
 
-    /// Whether a member is known to have no pod because the controller waits for a lower ordinal.
-    async fn is_pod_blocked(&self, _member: &PodName) -> bool {
-        false
-    }
-
-    /// Creates the pod of a member if it is still blocked.
+    /// Names a failed node that keeps a wait from succeeding.
     ///
     /// # Errors
-    /// Why the member gets no pod.
-    async fn create_blocked_pod(&self, _member: &PodName) -> Result<(), Text> {
-        Ok(())
+    /// If the cluster cannot be read now.
+    async fn dead_node(&self, _awaited: &[Awaited]) -> Result<Option<Text>, ClusterError> {
+        Ok(None)
+    }
+
+    /// Creates the pod of a member if the controller waits for a lower ordinal, and returns the
+    /// obstacle if that fails. `confirm_lock` is awaited only before a creation.
+    ///
+    /// # Errors
+    /// If the lock cannot be confirmed.
+    async fn create_blocked_pod(
+        &self,
+        _member: &PodName,
+        _confirm_lock: impl Future<Output = Result<(), JournalError>>,
+    ) -> Result<Option<Text>, JournalError> {
+        Ok(None)
+    }
+
+    /// Why a stopped member gets no pod, or its pod no node, if that is known.
+    async fn why_start_is_late(&self, _member: &PodName) -> Option<Text> {
+        None
     }
 
     /// Sends an effect once.

@@ -12,12 +12,19 @@ pub fn write_pause(
     snapshot: Option<&Snapshot>,
 ) -> Option<WritePause> {
     let paused = run.paused_writes()?;
+    let lost_node = snapshot.and_then(|snapshot| planner::lost_node_of_exchange(run, snapshot));
+    let way_out = if lost_node.is_some() {
+        WayOut::Undo
+    } else {
+        way_out(run, snapshot)?
+    };
     Some(WritePause {
         set: run.plan.workload.name.clone(),
         run: run.plan.id.0.clone(),
         is_local: location == JournalLocation::Local,
         primary: paused.primary,
-        way_out: way_out(run, snapshot)?,
+        way_out,
+        lost_node,
     })
 }
 

@@ -312,6 +312,9 @@ impl Request {
                     "{} {} --run {} --take-over",
                     &[&self.name(), &pause.set, &pause.run],
                 );
+                if pause.lost_node.is_some() {
+                    arguments += " --volume old";
+                }
                 if pause.is_local {
                     arguments += " --journal local";
                 }

@@ -63,6 +63,9 @@ pub enum Source {
     Event,
     /// A warning or an error in a log.
     Log,
+    /// An error in a log that a client may have worded. It decides no diagnosis.
+    #[strum(serialize = "unverified log")]
+    UnverifiedLog,
     /// The end of a log without those.
     #[strum(serialize = "last line")]
     LastLine,

@@ -48,8 +48,8 @@ pub use names::{
 };
 pub use network_policy::{NetworkPolicy, Peer, PolicyRule, blocking_connection, blocking_dns};
 pub use node::{
-    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL,
-    relocation_taint_value,
+    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, RELOCATION_TAINT,
+    Taint, ZONE_LABEL, relocation_taint_value,
 };
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::Obstacle;
@@ -75,7 +75,7 @@ pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
     POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RETAINED_DATA_LABEL, RETAINED_LABEL,
     ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, UNREADABLE, Volume,
-    VolumeUsage, copy_claim_name, keeper_name, kept_claim, retained_for,
+    VolumeUsage, copy_claim_name, keeper_name, kept_claim, original_claim, retained_for,
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{
@@ -86,5 +86,5 @@ pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
     ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind,
     EphemeralVolume, PodManagement, PodTemplate, STRATEGY_ANNOTATION, UpdateStrategy, Workload,
-    WorkloadStatus, image_base, parse_ordinal,
+    WorkloadStatus, image_base, parse_ordinal, split_ordinal,
 };

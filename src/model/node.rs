@@ -24,6 +24,10 @@ pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> S
 /// their volumes.
 pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 
+/// The value of that taint if this program has added it; Kubernetes needs only the key. The labels
+/// stay if a user removes the taint, so they count only together with this value.
+pub const OUT_OF_SERVICE_VALUE: &str = "kubectl-stateful";
+
 /// The labels that `migrate` adds with this taint: the namespace and the pod of the member that is
 /// migrated.
 pub const OUT_OF_SERVICE_LABELS: [&str; 2] = [
@@ -69,9 +73,15 @@ impl Node {
 
     /// The namespace and the pod for which `migrate` added the out-of-service taint.
     pub fn out_of_service_for(&self) -> Option<(&str, &str)> {
+        let is_own = |taint: &Taint| {
+            taint.key == OUT_OF_SERVICE_TAINT && taint.value == OUT_OF_SERVICE_VALUE
+        };
+        if !self.taints.iter().any(is_own) {
+            return None;
+        }
         let [namespace, pod] =
             OUT_OF_SERVICE_LABELS.map(|label| self.meta.labels.get(label).map(String::as_str));
-        self.is_out_of_service().then_some(namespace?).zip(pod)
+        namespace.zip(pod)
     }
 
     /// Whether it is `Ready`. A node whose kubelet does not respond is not.

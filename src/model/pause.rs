@@ -1,6 +1,6 @@
 //! Writes that an unfinished run has paused.
 
-use super::{PodName, WorkloadName};
+use super::{NodeName, PodName, WorkloadName};
 
 /// A pause of writes that a journal shows. The members show whether it still lasts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub struct WritePause {
     /// The only member to which clients send writes, if the run does not redirect them.
     pub primary: Option<PodName>,
     pub way_out: WayOut,
+    /// The failed node with the new volumes of the primary. The way out then leads to the old ones.
+    pub lost_node: Option<NodeName>,
 }
 
 /// The direction in which a run leaves its pause.

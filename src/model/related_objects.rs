@@ -1,5 +1,7 @@
 //! Resources around a StatefulSet: PodDisruptionBudgets, autoscalers, Services, events.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +66,7 @@ pub struct Service {
     pub cluster_ip: String,
     /// The labels of its pods; empty if its endpoints are managed by something other than
     /// Kubernetes.
-    pub selector: std::collections::BTreeMap<String, String>,
+    pub selector: BTreeMap<String, String>,
     /// Whether pods get DNS names before they are ready.
     pub publish_not_ready: bool,
 }
@@ -81,12 +83,16 @@ impl Service {
 
     /// Whether its selector matches a pod.
     pub fn selects(&self, pod: &super::Pod) -> bool {
-        self.meta.namespace == pod.meta.namespace
-            && !self.selector.is_empty()
+        self.meta.namespace == pod.meta.namespace && self.selects_labels(&pod.meta.labels)
+    }
+
+    /// Whether it selects the pods of its namespace that have these labels.
+    pub fn selects_labels(&self, labels: &BTreeMap<String, String>) -> bool {
+        !self.selector.is_empty()
             && self
                 .selector
                 .iter()
-                .all(|(key, value)| pod.meta.labels.get(key) == Some(value))
+                .all(|(key, value)| labels.get(key) == Some(value))
     }
 
     /// Whether it is headless: pods get DNS names, the Service has no IP address.

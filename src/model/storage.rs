@@ -172,6 +172,12 @@ pub fn copy_claim_name(claim: &str) -> String {
     format!("kubectl-stateful-{claim}")
 }
 
+/// The name of the member's PVC, from that name itself, its keeper or its temporary PVC.
+pub fn original_claim(name: &str) -> &str {
+    let name = kept_claim(name).unwrap_or(name);
+    name.strip_prefix(&copy_claim_name("")).unwrap_or(name)
+}
+
 /// A PersistentVolumeClaim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claim {

@@ -166,7 +166,7 @@ impl Workload {
         if self.has_plain_claim(claim) {
             return Some(self.first_ordinal);
         }
-        parse_ordinal(claim.rsplit_once('-')?.1)
+        split_ordinal(claim).map(|(_, ordinal)| ordinal)
     }
 
     /// Describes the init containers that can write to a volume of a container: "clone writes to
@@ -243,10 +243,8 @@ impl Workload {
 
     /// The ordinal in a pod's name; `None` if the name does not belong to this StatefulSet.
     pub fn ordinal_of(&self, pod: &str) -> Option<u32> {
-        parse_ordinal(
-            pod.strip_prefix(self.meta.name.as_str())?
-                .strip_prefix('-')?,
-        )
+        let (set, ordinal) = split_ordinal(pod)?;
+        (set == self.meta.name).then_some(ordinal)
     }
 
     /// `statefulset/NAME`.
@@ -296,6 +294,12 @@ pub fn parse_ordinal(text: &str) -> Option<u32> {
         && text.bytes().all(|byte| byte.is_ascii_digit())
         && (text == "0" || !text.starts_with('0'));
     plain.then(|| text.parse().ok()).flatten()
+}
+
+/// Splits the name of a pod into its StatefulSet and its ordinal. The name of a PVC ends alike.
+pub fn split_ordinal(name: &str) -> Option<(&str, u32)> {
+    let (stem, ordinal) = name.rsplit_once('-')?;
+    Some((stem, parse_ordinal(ordinal)?))
 }
 
 /// The order in which pods are created and deleted (`spec.podManagementPolicy`).

@@ -115,7 +115,7 @@ fn mask_values(line: &str) -> String {
         // Only MySQL's clients take `-pPASSWORD`; their `-P` is the port.
         let is_joined = line[start..].starts_with("-p")
             && (name.before.contains("mysql") || name.before.contains("mariadb"))
-            && name.before.ends_with(' ');
+            && name.before.ends_with([' ', '"', '\'']);
         let rest = if is_joined {
             Some(&lower[start + 2..])
         } else {
@@ -128,7 +128,10 @@ fn mask_values(line: &str) -> String {
         if rest.trim_start_matches('\'').starts_with("***\"") {
             continue;
         }
-        let value = value_in(rest);
+        let value = match name.element_content() {
+            Some(content) => 0..content.find("</").unwrap_or(content.len()),
+            None => value_in(rest),
+        };
         if !value.is_empty() {
             masked.extend([&line[copied..offset + value.start], MASK]);
             copied = offset + value.end;
@@ -156,11 +159,15 @@ impl<'a> Name<'a> {
     /// The rest of the line from the start of a secret, if this word announces one.
     fn secret(&self) -> Option<&'a str> {
         let stem = self
-            .word
+            .subject()
             .trim_end_matches(|letter: char| letter.is_ascii_digit());
         let is_password = PASSWORDS.iter().any(|end| stem.ends_with(end));
         let is_secret = is_password || SECRETS.iter().any(|end| stem.ends_with(end));
-        let unquoted = self.after.trim_start_matches(['\\', '"', '\'', ']']);
+        if let Some(content) = self.element_content() {
+            return is_secret.then_some(content);
+        }
+
+        let unquoted = self.after.trim_start_matches(['\\', '"', '\'', ']', '>']);
         let next = unquoted.trim_start();
 
         if let Some(value) = ["=>", "=", "%3d"]
@@ -181,10 +188,20 @@ impl<'a> Name<'a> {
                 || self.before.ends_with('/')
                 || self.before.ends_with("(using ");
             let is_field = !is_prose && (is_password || stem.contains('_'));
-            return (is_secret && (is_field || opening_quote(value).is_some())).then_some(value);
+            return (is_secret && (is_field || is_literal(value))).then_some(value);
         }
 
-        let value = self.after.strip_prefix([' ', '\t', '('])?.trim_start();
+        let is_item = next.starts_with(',') && self.before.ends_with(['"', '\'', '{', '[', '(']);
+        let value = if is_item {
+            next[1..].trim_start()
+        } else {
+            self.after.strip_prefix([' ', '\t', '('])?.trim_start()
+        };
+        if is_item && is_key(value) {
+            return None;
+        }
+
+        let is_pair = is_item && is_secret && (is_literal(value) || self.before.ends_with('{'));
         // An error code of Redis begins with a hyphen too: `-WRONGPASS`.
         let is_option = (is_password && stem.starts_with('-')
             || is_secret && stem.starts_with("--"))
@@ -193,8 +210,64 @@ impl<'a> Name<'a> {
         let is_announced = ANNOUNCEMENTS.iter().any(|(word, earlier)| {
             *word == self.word && earlier.is_none_or(|earlier| self.before.contains(earlier))
         });
-        (is_option || is_announced || is_sql && opening_quote(value).is_some()).then_some(value)
+        (is_pair || is_option || is_announced || is_sql && is_literal(value)).then_some(value)
     }
+
+    /// The word that says what the value is. In `name=password value=x`, that is the previous one.
+    fn subject(&self) -> &'a str {
+        if self.word != "value" {
+            return self.word;
+        }
+        self.before
+            .rsplit(|letter| !is_in_name(letter))
+            .find(|word| !["", "name"].contains(word))
+            .unwrap_or(self.word)
+    }
+
+    /// The rest of the line after the start tag, if this word is the name of an element of XML.
+    fn element_content(&self) -> Option<&'a str> {
+        if !self.before.ends_with('<') {
+            return None;
+        }
+        let end = self.after.find(['<', '>'])?;
+        let content = self.after[end..].strip_prefix('>')?;
+        // A placeholder such as `<password>` has no end tag.
+        let (_, next_tag) = content.split_once('<')?;
+        next_tag.starts_with(['/', '!']).then_some(content)
+    }
+}
+
+/// Whether a text begins with the next key of an object, rather than with the next item of a list.
+fn is_key(text: &str) -> bool {
+    let marks = ['\\', '"', '\''];
+    let after = text
+        .trim_start_matches(marks)
+        .trim_start_matches(is_in_name);
+    after.starts_with(marks) && after.trim_start_matches(marks).starts_with(':')
+}
+
+/// Whether a text begins with a string of some language.
+fn is_literal(text: &str) -> bool {
+    opening_quote(without_type(text)).is_some() || dollar_quote(text).is_some()
+}
+
+/// Removes what may precede the quotation mark of a string: a letter or a character set, and signs.
+/// Examples are `E'`, `U&'`, `_utf8'` and `<<"`.
+fn without_type(text: &str) -> &str {
+    let rest = match text.strip_prefix('_') {
+        Some(charset) => charset.trim_start_matches(is_in_name),
+        None => text.strip_prefix(char::is_alphabetic).unwrap_or(text),
+    };
+    rest.trim_start_matches(['<', '&', '@', '~', '[', '('])
+}
+
+/// The `$TAG$` with which a string of PostgreSQL begins and ends.
+fn dollar_quote(text: &str) -> Option<&str> {
+    let rest = text
+        .strip_prefix('$')?
+        .trim_start_matches(is_in_name)
+        .strip_prefix('$')?;
+    Some(&text[..text.len() - rest.len()])
 }
 
 fn begins_with_port(text: &str) -> bool {
@@ -213,14 +286,39 @@ fn opening_quote(text: &str) -> Option<&'static str> {
 /// The value at the start of a text, without its quotation marks. `&` and `;` do not end it,
 /// because a password may have them; the end of a string of JSON does.
 fn value_in(text: &str) -> Range<usize> {
-    let Some(quote) = opening_quote(text) else {
-        let end = text.char_indices().find(|(at, letter)| {
-            letter.is_whitespace()
-                || text[*at..].starts_with("\",")
-                || text[*at..].starts_with("\"}")
-        });
-        return 0..end.map_or(text.len(), |(at, _)| at);
+    if let Some(quote) = opening_quote(text) {
+        return quoted_value(text, quote);
+    }
+
+    // A password may only look like a string with a type or a tag. So these are masked too, and so
+    // is the rest of the word.
+    let string = without_type(text);
+    let string_end = if let Some(tag) = dollar_quote(text) {
+        text[tag.len()..]
+            .find(tag)
+            .map_or(text.len(), |at| tag.len() + at)
+    } else if let Some(quote) = opening_quote(string)
+        && !ends_json_string(string)
+    {
+        text.len() - string.len() + quoted_value(string, quote).end
+    } else {
+        0
     };
+
+    let rest = &text[string_end..];
+    let end = rest
+        .char_indices()
+        .find(|(at, letter)| letter.is_whitespace() || ends_json_string(&rest[*at..]));
+    0..end.map_or(text.len(), |(at, _)| string_end + at)
+}
+
+fn ends_json_string(text: &str) -> bool {
+    ["\",", "\"}", "\"]"]
+        .iter()
+        .any(|end| text.starts_with(end))
+}
+
+fn quoted_value(text: &str, quote: &str) -> Range<usize> {
     let inner = &text[quote.len()..];
     if quote == "''" && inner.starts_with(' ') {
         return 0..0;
@@ -260,6 +358,22 @@ mod tests {
             r#"{"token": "two CANARY"}"#,
             r#"{"msg":"{\"password\":\"two CANARY\"}"}"#,
             "ALTER ROLE a PASSWORD 'it''s CANARY'",
+            "ALTER ROLE a PASSWORD E'two CANARY'",
+            "ALTER ROLE a PASSWORD U&'two CANARY'",
+            "ALTER ROLE a PASSWORD $$two CANARY$$",
+            "ALTER ROLE a PASSWORD $a$two $$ CANARY$a$ LOGIN",
+            "password=$CANARY$a",
+            "password=a'b'CANARY",
+            "<password>two CANARY</password>",
+            "<secret kind=\"a\"><![CDATA[CANARY]]></secret>",
+            "<name>db.password</name><value>CANARY</value>",
+            r#"{"name":"DB_PASSWORD","value":"CANARY"}"#,
+            "['--password', 'two CANARY']",
+            r#"["redis-cli","-a","CANARY"]"#,
+            r#"["mysql", "-pCANARY"]"#,
+            r#"{password,<<"two CANARY">>}"#,
+            r#"#{<<"password">> => <<"two CANARY">>}"#,
+            "{cookie,CANARY}",
             "CREATE USER a IDENTIFIED WITH x BY 'CANARY'",
             ">>> 'requirepass CANARY'",
             "Authorization: Bearer CANARY",
@@ -295,6 +409,9 @@ mod tests {
             "secret \"db-password\" not found",
             "open /run/secrets/db_password: permission denied",
             "failed to fetch token: connection refused",
+            "the password isn't set: pass <password> or <token>",
+            "wrong password, 'a' is locked",
+            r#"{"c":"auth","msg":"failed"}"#,
             "-WRONGPASS invalid username-password pair",
             "postgres:17@sha256:0a auth:6379 rabbit@mq-0",
         ] {

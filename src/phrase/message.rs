@@ -60,6 +60,12 @@ impl Text {
         self.pieces.is_empty()
     }
 
+    pub(crate) fn has_command(&self) -> bool {
+        self.pieces
+            .iter()
+            .any(|piece| matches!(piece, Piece::Command(_)))
+    }
+
     pub fn join(texts: &[Self], separator: &str) -> Self {
         let mut joined = Self::default();
         for (index, text) in texts.iter().enumerate() {

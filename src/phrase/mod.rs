@@ -187,6 +187,12 @@ pub(crate) fn duration(seconds: impl TryInto<u64>) -> String {
     }
 }
 
+/// An upper bound, which is rounded up: "at most 0.4 s".
+pub(crate) fn at_most(time: std::time::Duration) -> String {
+    let tenths = time.as_millis().div_ceil(100);
+    format!("at most {}.{} s", tenths / 10, tenths % 10)
+}
+
 /// A delay in milliseconds. Below one second in tenths, rounded up: `0s` means no delay.
 pub(crate) fn delay(milliseconds: u64) -> String {
     match milliseconds {

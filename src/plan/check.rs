@@ -145,6 +145,8 @@ pub enum MemberIs {
     InSync,
     /// Back in its cluster with a role, and with all its data.
     Rejoined,
+    /// A primary with the replicas that its writes need.
+    Committing,
     /// Without client sessions, or not responding.
     WithoutClients,
 }

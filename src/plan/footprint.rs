@@ -48,13 +48,17 @@ pub enum Touch<'p> {
 /// What an effect does with a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeUse<'p> {
-    /// Cordons it, marks it as out of service, or reads its volumes.
+    /// Cordons it, or reads its volumes.
     Change,
     Uncordon,
+    /// Lets a member be scheduled there again, whoever has cordoned it.
+    Return,
     /// Lets the scheduler place a copy pod there.
     Schedule,
     /// Taints it for a member, or starts a pod there without the scheduler.
     Reserve,
+    /// Adds the out-of-service taint.
+    OutOfService,
     /// Removes the out-of-service taint that was added for a member.
     ReturnToService(&'p PodName),
     /// Nothing that needs a proof in advance, such as the removal of the run's own taint.
@@ -284,7 +288,7 @@ impl Effect {
                 member,
             } => {
                 let usage = if *tainted {
-                    NodeUse::Change
+                    NodeUse::OutOfService
                 } else {
                     NodeUse::ReturnToService(member)
                 };
@@ -368,7 +372,7 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
     found.extend([source(NodeUse::Mention), target(NodeUse::Mention)]);
     match stage {
         Stage::Cordon => found.push(source(NodeUse::Change)),
-        Stage::AllowReturn => found.push(source(NodeUse::Uncordon)),
+        Stage::AllowReturn => found.push(source(NodeUse::Return)),
         Stage::Prepare | Stage::Copy if !relocation.empty => {
             found.extend([source(NodeUse::Change), target(NodeUse::Schedule)]);
         }

@@ -5,9 +5,12 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AppliedWhen, Check, Effect, Phase, Plan, Reversal, Run, Step, Undo, UndoRules};
+use super::{
+    AppliedWhen, Check, Confirmation, Effect, Phase, Plan, Reversal, Run, Stage, Step, Undo,
+    UndoRules,
+};
 use crate::model::Rule;
-use crate::phrase::{Quote, mask};
+use crate::phrase::{Quote, Text, kubectl, mask, text};
 
 /// The replacement of a stored reason.
 const STORED_REASON: &str = "according to its journal";
@@ -62,8 +65,9 @@ impl Plan {
         self.origin = Origin::Foreign;
         self.summary.clear();
         self.notes.clear();
-        self.cleanup_notes.clear();
+        self.cleanup_notes = self.leftover_notes();
         self.interim_notes.clear();
+        // `resume` and `undo` ask for those of the effects that they may send.
         self.confirmations.clear();
 
         // A journal cannot override the check of itself.
@@ -75,11 +79,80 @@ impl Plan {
         self.phases.iter_mut().for_each(reword_phase);
     }
 
+    /// What its steps leave behind. No note has a command for a node, because a journal can name
+    /// any node in a step that it calls done.
+    fn leftover_notes(&self) -> Vec<Text> {
+        let mut cordoned = self
+            .stage(Stage::Cordon)
+            .map(|(_, relocation)| &relocation.source.node);
+        let mut out_of_service = None;
+        for step in self.steps() {
+            if let Effect::Cordon {
+                node,
+                cordoned: true,
+            } = &step.effect
+            {
+                cordoned = Some(node);
+            }
+            if let Effect::OutOfService { node, tainted, .. } = &step.effect {
+                out_of_service = tainted.then_some(node);
+            }
+        }
+
+        let set = &self.workload;
+        let cleanup = kubectl("stateful cleanup {} -n {}", &[&set.name, &set.namespace]);
+        let mut notes = Vec::new();
+        if self.stage(Stage::Finalize).is_some() {
+            notes.push(text!("{} deletes the old volumes", cleanup));
+        }
+        if let Some(node) = cordoned {
+            notes.push(text!("{} stays cordoned until you uncordon it", node.name));
+        }
+        if let Some(node) = out_of_service {
+            notes.push(text!(
+                "{} keeps the taint; when it is back, remove that with {}",
+                node.name,
+                cleanup
+            ));
+        }
+        notes
+    }
+
     /// Finds a sentence in the place of a name, a label or an image. Messages contain such values
     /// without quotation marks. The stored form is searched, so that a new field is checked too.
     pub fn misplaced_text(&self) -> Option<String> {
         let stored = serde_json::json!(self);
         find_text(&stored).map(|text| Quote::brief(text).to_string())
+    }
+}
+
+impl Effect {
+    /// The confirmation for the PVC or PV that it deletes.
+    pub fn deletion_confirmation(&self) -> Option<Confirmation> {
+        let (_, object) = self.deleted_storage()?;
+        Some(Confirmation {
+            statement: format!("{self} (cannot be undone)"),
+            word: object.name.clone(),
+        })
+    }
+
+    /// The confirmation for the node that it taints as out of service.
+    pub fn power_off_confirmation(&self) -> Option<Confirmation> {
+        let Self::OutOfService {
+            node,
+            tainted: true,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Some(Confirmation {
+            statement: format!(
+                "node/{} is powered off; the taint force-deletes the pods of ALL namespaces there",
+                node.name
+            ),
+            word: node.name.clone(),
+        })
     }
 }
 
@@ -95,7 +168,14 @@ fn find_text(value: &Value) -> Option<&str> {
 }
 
 fn find_text_in_field<'v>(key: &str, field: &'v Value) -> Option<&'v str> {
-    const REWORDED: [&str; 5] = ["description", "why", "measured", "risks", "barrier"];
+    const REWORDED: [&str; 6] = [
+        "cleanupNotes",
+        "description",
+        "why",
+        "measured",
+        "risks",
+        "barrier",
+    ];
     const QUOTED_OR_NOT_SHOWN: [&str; 3] = ["arguments", "params", "manifest"];
     const WITH_ANY_KEYS: [&str; 3] = ["requests", "limits", "revisions"];
 
@@ -233,17 +313,19 @@ fn reword_effect(effect: &mut Effect) {
     let commands: Vec<String> = effect
         .operations()
         .into_iter()
-        .map(|(pod, operation)| format!("{operation} in {pod}"))
+        .map(|(pod, operation)| operation.describe(pod))
         .collect();
     match effect {
         Effect::Command { description, .. }
         | Effect::Coordinate { description, .. }
         | Effect::Poolers { description, .. } => {
-            *description = format!("run {}", commands.join(" and "));
+            *description = commands.join(", and ");
         }
-        Effect::Poll { description, .. } => *description = format!("repeat {}", commands.concat()),
+        Effect::Poll { description, .. } => {
+            *description = format!("{}, until that succeeds", commands.concat());
+        }
         Effect::Pipe { description, .. } | Effect::PipeToNewPod { description, .. } => {
-            *description = format!("pipe {}", commands.join(" into "));
+            *description = commands.join(", and with that ");
         }
         Effect::Wait { description } => "wait".clone_into(description),
         Effect::RunHelperPod(helper) => {
@@ -253,14 +335,16 @@ fn reword_effect(effect: &mut Effect) {
             };
             let input = match &helper.input {
                 Some(input) => format!(
-                    " with the output of {} in {}",
-                    input.operation, input.pod.name
+                    "{}, and with that ",
+                    input.operation.describe(&input.pod.name)
                 ),
                 None => String::new(),
             };
             helper.description = format!(
-                "create pod/{}{node} with the image and volumes of {}, and run {} there{input}",
-                helper.name, helper.member, helper.operation
+                "create pod/{}{node} with the image and volumes of {}, and {input}{}",
+                helper.name,
+                helper.member,
+                helper.operation.describe("the new pod")
             );
         }
         Effect::SetReplicas { .. }

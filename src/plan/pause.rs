@@ -1,9 +1,12 @@
 //! The pause: the steps during which a run keeps writes or a member down, and nothing but the run
 //! would bring them back. A process does not leave a run there.
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Goal, ObjectRef, OnInterruption, Plan, Progress, Run, Stage, When};
+use super::{
+    Effect, Goal, JournalEvent, ObjectRef, OnInterruption, Plan, Progress, Run, Stage, When,
+};
 use crate::model::{PodName, WayOut};
 
 /// What a pause means for clients.
@@ -14,6 +17,8 @@ pub struct Paused {
     pub writes: bool,
     /// The only member to which they send writes, if the run does not redirect them.
     pub primary: Option<PodName>,
+    /// For an undo: when the run that it reverts began the pause.
+    pub since: Option<Timestamp>,
 }
 
 /// The numbers of the steps of a pause.
@@ -77,8 +82,10 @@ impl Plan {
 
     /// The step of a failover with which writes resume; `None` for other plans.
     pub fn restoring_step(&self) -> Option<usize> {
-        if let Goal::Exchange { failover: true, .. } = self.goal {
-            return Some(*self.downtime()?.end());
+        if self.goal.is_failover()
+            && let Some(steps) = self.span(|phase| phase.outage.is_some())
+        {
+            return Some(*steps.end());
         }
         let Goal::Promote {
             from: Some(_),
@@ -121,7 +128,7 @@ impl Plan {
             last: *steps.end(),
             paused: Paused {
                 writes: true,
-                primary: None,
+                ..Paused::default()
             },
         };
         if let Goal::Exchange { primary, .. } = &self.goal {
@@ -152,7 +159,7 @@ impl Plan {
             last,
             paused: Paused {
                 writes: is_primary,
-                primary: None,
+                ..Paused::default()
             },
         })
     }
@@ -201,21 +208,37 @@ impl Run {
         })
     }
 
+    /// Whether its primary runs again. Commits may still wait for replicas.
+    pub fn has_ended_downtime(&self) -> bool {
+        self.plan
+            .downtime()
+            .is_some_and(|steps| self.progress(*steps.end()) == Progress::Done)
+    }
+
     /// Whether the journal alone shows that writes are down. During the first and the last step of
-    /// a pause, and during an undo, they may work.
+    /// a pause, while replicas reconnect, and during an undo, they may work.
     pub fn proves_writes_down(&self) -> bool {
         let Some(pause) = self.current_pause() else {
             return false;
         };
         pause.paused.writes
             && !self.is_undo()
+            && !self.has_ended_downtime()
             && self.progress(pause.first) == Progress::Done
             && self.progress(pause.restoring) == Progress::Waiting
     }
 
     /// The pause that an undo of this run ends.
     pub fn pause_for_undo(&self) -> Option<Paused> {
-        let mut paused = self.current_pause()?.paused;
+        let Pause {
+            first, mut paused, ..
+        } = self.current_pause()?;
+        let began = JournalEvent::Began { step: first };
+        paused.since = self
+            .entries
+            .iter()
+            .find(|entry| entry.event == began)
+            .map(|entry| entry.at);
         // The undo of a failover returns to a primary that has failed.
         if self.plan.goal.is_failover() {
             paused.writes = false;

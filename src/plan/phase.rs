@@ -223,7 +223,9 @@ impl Plan {
 
     /// The downtime, and the further steps until commits succeed.
     pub fn outage(&self) -> Option<RangeInclusive<usize>> {
-        self.span(|phase| phase.outage.is_some())
+        let start = *self.downtime()?.start();
+        let end = *self.span(|phase| phase.outage.is_some())?.end();
+        Some(start..=end)
     }
 
     /// The step after which nothing can be undone.

@@ -17,6 +17,18 @@ impl Plan {
         (first..self.step_count()).find_map(|index| self.pod_created_in(index))
     }
 
+    /// The member that a restart or a migration has stopped, if a step waits for its next pod.
+    pub fn member_awaited_in(&self, index: usize) -> Option<PodName> {
+        let member = self.steps().take(index).find_map(|step| {
+            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else {
+                return None;
+            };
+            Some(PodName(pod.name.clone()))
+        })?;
+        let is_promotion = self.goal.new_primary().is_some();
+        (!is_promotion && self.awaits_pod(index, &member)).then_some(member)
+    }
+
     fn awaits_pod(&self, index: usize, primary: &PodName) -> bool {
         let Some(step) = self.step(index) else {
             return false;

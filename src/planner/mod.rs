@@ -19,6 +19,8 @@
 
 mod access;
 mod checks;
+mod commits;
+mod dead_node;
 pub mod drain;
 mod gitops;
 mod helper;
@@ -40,6 +42,7 @@ mod undo;
 mod verified;
 
 pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
+pub use dead_node::{Awaited, lost_node_of_exchange};
 pub use hold::why_pod_must_be_replaced;
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,

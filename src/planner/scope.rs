@@ -5,8 +5,8 @@ use super::promote::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label};
 use crate::engines;
 use crate::model::{
-    AddressList, Endpoint, Pod, PodName, Resource, Snapshot, Volume, Workload, copy_claim_name,
-    helper_pod_name, is_name, parse_ordinal,
+    AddressList, Endpoint, Pod, PodName, Recipient, Resource, Snapshot, Volume, Workload,
+    helper_pod_name, is_name, original_claim, split_ordinal,
 };
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, Plan, Relocation, RequiredReads, ResizeEffect, Touch,
@@ -51,9 +51,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
 }
 
 fn is_member(plan: &Plan, pod: &str) -> bool {
-    pod.rsplit_once('-').is_some_and(|(stem, end)| {
-        plan.statefulsets().any(|set| set.name.0 == stem) && parse_ordinal(end).is_some()
-    })
+    split_ordinal(pod).is_some_and(|(stem, _)| plan.statefulsets().any(|set| set.name.0 == stem))
 }
 
 fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
@@ -170,11 +168,9 @@ fn are_of_member(plan: &Plan, volumes: &[BoundVolume], member: &PodName) -> bool
 /// Whether a PVC is not named after another member. A plain PVC can have any other name, which
 /// [`out_of_scope`] compares with the StatefulSets.
 fn may_be_of_member(plan: &Plan, claim: &str, member: &PodName) -> bool {
-    let is_of_any_member = claim.rsplit_once('-').is_some_and(|(stem, ordinal)| {
-        parse_ordinal(ordinal).is_some()
-            && plan
-                .statefulsets()
-                .any(|set| stem.ends_with(&format!("-{}", set.name)))
+    let is_of_any_member = split_ordinal(claim).is_some_and(|(stem, _)| {
+        plan.statefulsets()
+            .any(|set| stem.ends_with(&format!("-{}", set.name)))
     });
     is_name(claim) && (claim.ends_with(&format!("-{member}")) || !is_of_any_member)
 }
@@ -340,8 +336,7 @@ impl Scope<'_> {
         let Some(claim) = &volume.claim else {
             return false;
         };
-        let name = claim.name.as_str();
-        let original = name.strip_prefix(&copy_claim_name("")).unwrap_or(name);
+        let original = original_claim(claim.name.as_str());
         claim.namespace == self.workload.meta.namespace && self.is_own_claim(original)
     }
 
@@ -395,18 +390,22 @@ impl Scope<'_> {
         let Some(service) = services.iter().find(|service| service.meta.name == name) else {
             return false;
         };
-        if service.kind == "ExternalName" || !self.pods().any(|pod| service.selects(pod)) {
+        let is_own = |pod: &Pod| self.pods().any(|own| own.meta.uid == pod.meta.uid);
+        if !self.pods().any(|pod| service.selects(pod))
+            || Recipient::service(self.snapshot, service, is_own).is_none()
+        {
             return false;
         }
 
+        // This snapshot may lack other pods that the Service selects, but it has their endpoints.
         let is_member = |endpoint: &Endpoint| match &endpoint.pod {
-            Some(pod) if endpoint.written.is_none() => self.set_of(pod.as_str()).is_some(),
-            Some(_) | None => endpoint.addresses.iter().all(|ip| self.has_address(ip)),
+            Some(pod) => self.set_of(pod.as_str()).is_some(),
+            None => endpoint.addresses.iter().all(|ip| self.has_address(ip)),
         };
         self.snapshot
             .endpoints
             .iter()
-            .filter(|endpoint| endpoint.service == name)
+            .filter(|endpoint| endpoint.service == name && endpoint.written.is_none())
             .all(is_member)
     }
 

@@ -62,12 +62,14 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     else {
         return None;
     };
-    let outage = plan
-        .failed_at
-        .map(|at| phrase::duration(now.duration_since(at).as_secs()));
-    let outage = outage
-        .map(|outage| format!(", {outage} after {from} was reported down"))
-        .unwrap_or_default();
+    // Kubernetes reports a failure only after several missed heartbeats or probes.
+    let outage = match plan.failed_at {
+        Some(at) => format!(
+            ", {} after {from} was reported down; the outage began before that report",
+            phrase::duration(now.duration_since(at).as_secs())
+        ),
+        None => "; the outage began before this run, at an unknown time".to_owned(),
+    };
     let result = if let Goal::Exchange { .. } = plan.goal {
         format!("{from} has the data of {to}")
     } else {

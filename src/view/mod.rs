@@ -15,6 +15,7 @@ mod difference;
 pub mod drain;
 pub mod event;
 mod flags;
+pub mod foreign;
 pub mod history;
 pub mod json;
 pub mod list;

@@ -8,10 +8,7 @@ use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
 use crate::model::{Command, PodName, Request};
 use crate::phrase::{self, Text, ToText, text};
-use crate::plan::{
-    DownMember, Effect, Footprint, Goal, Plan, Progress, Run, RunStatus, Sequence, Step, Touch,
-    Undo, When, touches,
-};
+use crate::plan::{DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -312,7 +309,7 @@ pub fn run(run: &Run, screen: &Screen) -> String {
 }
 
 /// The headline: `plan for statefulset/db in namespace shop: scale from 3 to 2 replicas`.
-fn headline(plan: &Plan) -> String {
+pub(super) fn headline(plan: &Plan) -> String {
     let goal = match &plan.goal {
         Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => {
             format!("scale from {from} to {to} replicas")
@@ -409,7 +406,7 @@ fn headline(plan: &Plan) -> String {
     )
 }
 
-fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Screen) {
+pub(super) fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Screen) {
     let first = plan.steps().position(|step| step.undo.is_final());
     if first == Some(index) {
         line(out, "=== point of no return ===", screen);
@@ -438,7 +435,7 @@ pub(super) fn pod_creation(member: &PodName) -> String {
     format!("create pod/{member} if the StatefulSet waits for a lower ordinal")
 }
 
-fn draw_step(
+pub(super) fn draw_step(
     out: &mut String,
     index: usize,
     step: &Step,
@@ -491,46 +488,6 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
         }
         .write(out, screen);
     }
-}
-
-/// Writes what the steps of a foreign plan do not name: the further steps of its undo, and all
-/// objects and images.
-pub fn footprint(plan: &Plan, footprint: &Footprint<'_>, screen: &Screen) -> String {
-    let names = |found: &[Touch<'_>]| found.iter().map(ToString::to_string).unique().join(", ");
-    let mut lines = Vec::new();
-    for effect in &footprint.additions {
-        lines.push(("undo", format!("may also {effect}")));
-    }
-    if let Some(member) = footprint.created_pod {
-        lines.push((
-            "creates",
-            format!("pod/{member} from its template, if needed"),
-        ));
-    }
-    if let Some(volume) = plan.volume {
-        lines.push(("risk", format!("runs with --volume {volume}")));
-    }
-    lines.push(("touches", names(&touches(&footprint.effects()))));
-
-    let beyond = footprint
-        .sequence
-        .map(Sequence::touches)
-        .unwrap_or_default();
-    if !beyond.is_empty() {
-        let label = if plan.drain().is_some() {
-            "skipped"
-        } else {
-            "then"
-        };
-        lines.push((
-            label,
-            format!("the further runs, which name {}", names(&beyond)),
-        ));
-    }
-
-    let mut out = String::new();
-    phases::write_labelled(&mut out, lines, screen);
-    out
 }
 
 /// A note for each image in these plans that is not the image of a member.

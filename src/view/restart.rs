@@ -172,8 +172,8 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         Goal::Exchange {
             primary, candidate, ..
         } => {
-            let pause = write_pause
-                .map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            let pause =
+                write_pause.map(|pause| format!(": writes paused for {}", phrase::at_most(pause)));
             format!(
                 "{primary} and {candidate} exchanged their volumes{}",
                 pause.unwrap_or_default()
@@ -205,8 +205,8 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             to,
             ..
         } => {
-            let pause = write_pause
-                .map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            let pause =
+                write_pause.map(|pause| format!(": writes paused for {}", phrase::at_most(pause)));
             let restarted = if has_deleted_pod(run) {
                 format!("; {from} restarted as a replica")
             } else {
@@ -222,8 +222,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             "the StatefulSet is recreated, and has adopted its pods".to_owned()
         }
         Goal::Migrate { pod, .. } => {
-            let down =
-                write_pause.map(|pause| format!(": down for at most {:.1} s", pause.as_secs_f64()));
+            let down = write_pause.map(|pause| format!(": down for {}", phrase::at_most(pause)));
             format!("{pod} migrated{}", down.unwrap_or_default())
         }
         Goal::Promote { .. }

@@ -127,19 +127,20 @@ fn no_string_of_a_snapshot_shows_a_password_or_becomes_a_command() {
                 };
                 assert!(!["next", "command"].contains(&place), "{field}: {text}");
                 // The field `text` belongs to a quote, which names its source.
-                let is_marked = before.matches('"').count() % 2 == 1
+                let is_marked = before.replace("\\\"", "").matches('"').count() % 2 == 1
                     || before.contains("log: ")
                     || place == "text";
-                assert!(
-                    is_marked || !["message", "text"].contains(&field.as_str()),
-                    "{text}"
-                );
+                // A report stores sentences of this program in these two fields.
+                let is_sentence = ["why", "failed"].contains(&field.as_str());
+                assert!(is_marked || is_sentence, "{field}: {text}");
                 shown.insert(field.clone());
             });
         }
     }
     assert!(
-        shown.contains("message") && shown.contains("text"),
+        ["message", "text", "slot_name", "state"]
+            .iter()
+            .all(|field| shown.contains(*field)),
         "{shown:?}"
     );
 }
@@ -187,6 +188,30 @@ fn the_name_of_a_client_is_no_diagnosis() {
     assert!(!is_full(
         "FATAL:  role \"No space left on device\" does not exist"
     ));
+}
+
+#[test]
+fn a_record_without_a_statement_neither_makes_nor_hides_a_diagnosis() {
+    let login = "FATAL:  improper qualified name: a.b.c.No space left on device";
+    let commit = "ERROR:  duplicate key\nDETAIL:  Key (a)=(No space left on device) exists.";
+    for forged in [login, commit] {
+        assert!(!status_with_log(forged).contains("has no disk space left"));
+        let printed = status_with_log(&format!(
+            "FATAL:  data directory \"/a\" has wrong ownership\n{forged}"
+        ));
+        assert!(printed.contains("rejects the permissions"), "{printed}");
+    }
+    assert!(status_with_log(login).contains("unverified log: FATAL"));
+}
+
+#[test]
+fn the_log_of_a_server_that_responds_proves_no_damage() {
+    let mut file = load("tests/cases/elasticsearch-probe-waits-for-green.yaml");
+    file["items"][0]["logs"][0]["text"] = json!("ERROR no such index [input/output error]");
+    assert!(!status(&file).printed.contains("gets I/O errors"));
+
+    file["items"][0]["probes"] = json!([]);
+    assert!(status(&file).printed.contains("gets I/O errors"));
 }
 
 #[test]

@@ -253,7 +253,7 @@ async fn the_out_of_service_taint_is_added_and_removed_without_changing_other_ta
     let down = json!({"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"});
     let off = json!({
         "key": "node.kubernetes.io/out-of-service",
-        "value": "nodeshutdown",
+        "value": "kubectl-stateful",
         "effect": "NoExecute",
     });
     let labels = |namespace: Value, pod: Value| {

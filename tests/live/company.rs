@@ -120,6 +120,16 @@ fn member_objects(db: &Database) -> Vec<String> {
 /// dry run passes once the obstacle is removed.
 #[track_caller]
 fn assert_refused_until(db: &Database, word: &str, remove_obstacle: impl FnOnce()) {
+    assert_command_refused_until(db, EXCHANGE, word, remove_obstacle);
+}
+
+#[track_caller]
+fn assert_command_refused_until(
+    db: &Database,
+    command: &str,
+    word: &str,
+    remove_obstacle: impl FnOnce(),
+) {
     let refusal = |line: &str| {
         let result = db.try_run(line);
         if result.code == 4 && result.stderr.to_lowercase().contains(word) {
@@ -128,10 +138,10 @@ fn assert_refused_until(db: &Database, word: &str, remove_obstacle: impl FnOnce(
             Err(result.combined())
         }
     };
-    let dry_run = format!("{EXCHANGE} --dry-run=server");
+    let dry_run = format!("{command} --dry-run=server");
     let before = member_objects(db);
     eventually(word, || refusal(&dry_run));
-    assert_eq!(refusal(EXCHANGE), Ok(()));
+    assert_eq!(refusal(command), Ok(()));
     assert_eq!(member_objects(db), before);
     assert_eq!(db.namespace.journaled_plans(), [] as [Value; 0]);
     db.until_written(1);
@@ -192,6 +202,59 @@ fn obstacles_are_refused_before_any_change() {
 
     the_node_of_the_candidate_has_no_room(&db);
     exchange_with(&db, 1);
+}
+
+#[test]
+fn changes_that_only_the_next_pods_would_meet_cause_no_outage() {
+    let db = install(POSTGRES, "next-pods", &postgres("local-path"));
+    let namespace = &db.namespace;
+    let volume_watch = VolumeWatch::begin(namespace);
+
+    // The init container has no requests. A quota of four pods is full, and fails the dry run.
+    let defaults = json!({
+        "apiVersion": "v1",
+        "kind": "LimitRange",
+        "metadata": {"name": "huge"},
+        "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "900"}}]},
+    });
+    for limits in [r#"{"pods": "6"}"#, r#"{"pods": "4"}"#] {
+        set_quota(&db, limits);
+        namespace.apply(&defaults.to_string());
+        assert_refused_until(&db, "900000m", || db.kubectl("delete limitrange huge"));
+    }
+
+    let job = json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": "report"},
+        "spec": {"template": {"spec": pod_beside(&db, 2, "sleep 3600")}},
+    });
+    namespace.apply(&job.to_string());
+    assert_refused_until(&db, "job/report", || db.kubectl("delete job report"));
+
+    let taint = format!(
+        "taint node {} kubectl-stateful.test/repair:NoSchedule",
+        db.node_of(0).name
+    );
+    db.kubectl(&taint);
+    assert_command_refused_until(&db, "restart db-0", "test/repair", || {
+        db.kubectl(&format!("{taint}-"));
+    });
+
+    let data: Value =
+        serde_json::from_str(&namespace.field("configmap/db", "{.data}")).expect("JSON");
+    let scripts =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "db"}, "data": data});
+    db.kubectl("delete configmap db");
+    assert_refused_until(&db, "configmap/db", || {
+        namespace.apply(&scripts.to_string());
+    });
+
+    let rule =
+        "!has(oldObject.metadata.deletionTimestamp) || request.userInfo.username.contains('kube-')";
+    let _policy = namespace.policy("terminating", "UPDATE", &["persistentvolumeclaims"], rule);
+    exchange_with(&db, 1);
+    volume_watch.assert_never_at_risk();
 }
 
 fn is_unfinished(db: &Database) -> bool {

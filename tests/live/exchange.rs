@@ -303,6 +303,33 @@ fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
     assert_settled(&db, "the way back");
 }
 
+#[test]
+fn status_leads_back_if_the_node_of_the_candidate_fails_after_its_promotion() {
+    let db = install(POSTGRES, "dead-candidate", &postgres("local-path"));
+    db.move_client_to(0);
+    let own = volume_of(&db, 0);
+    let node = db.node_of(1);
+    db.kill_at("promote SET --to 1", "give db-0 the volumes");
+    let dead = node.kill();
+    node.until_down();
+
+    let stopped = db.try_run("resume SET");
+    assert!(
+        stopped.code == 5
+            && stopped
+                .stderr
+                .contains(&format!("node/{} is down", node.name)),
+        "{stopped:?}"
+    );
+    let (undo, _) = db.type_command(&db.suggested("--volume old"));
+    assert_eq!(undo.code, 0, "{undo:?}");
+    assert_eq!(volume_of(&db, 0), own);
+    db.until_written(1);
+    db.rebuild_as_printed(&undo.stderr);
+    drop(dead);
+    assert_settled(&db, "the way back from a dead node");
+}
+
 /// As before maintenance: the node of the primary takes no new pods.
 #[test]
 fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {

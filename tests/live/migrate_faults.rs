@@ -413,9 +413,10 @@ fn the_member_does_not_stop(of: &Move<'_>) {
 fn the_source_fails(of: &Move<'_>) {
     let begun = of.begin("pod/db-2 is terminating", &["--max-downtime", "180s"]);
     let dead = of.source.kill();
-    of.source.until_down();
+    // The run would undo itself once the node is NotReady.
     begun.signal("-KILL");
     begun.end();
+    of.source.until_down();
     drop(dead);
     // The copy pod on that node has ended as well.
     let resumed = of.recover("resume");

@@ -144,7 +144,7 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_at_its_end(
         "{last}"
     );
     let running = scene.start(&[&failover[..], &["--yes"]].concat());
-    running.wait_for_text("after db-0 was reported down");
+    running.wait_for_text("after db-0 was reported down; the outage began before");
     assert!(
         running
             .interrupt()

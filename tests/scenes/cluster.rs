@@ -60,7 +60,7 @@ const fn cluster_wide(
 
 /// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in
 /// addition.
-static KINDS: [Kind; 24] = [
+static KINDS: [Kind; 26] = [
     namespaced("apps/v1", "controllerrevisions", "", "ControllerRevision"),
     namespaced("apps/v1", "daemonsets", "ds", "DaemonSet"),
     namespaced("apps/v1", "deployments", "deploy", "Deployment"),
@@ -72,6 +72,7 @@ static KINDS: [Kind; 24] = [
         "hpa",
         "HorizontalPodAutoscaler",
     ),
+    namespaced("batch/v1", "jobs", "", "Job"),
     namespaced("coordination.k8s.io/v1", "leases", "", "Lease"),
     namespaced("discovery.k8s.io/v1", "endpointslices", "", "EndpointSlice"),
     namespaced(
@@ -108,6 +109,7 @@ static KINDS: [Kind; 24] = [
     ),
     namespaced("v1", "configmaps", "cm", "ConfigMap"),
     namespaced("v1", "events", "ev", "Event"),
+    namespaced("v1", "limitranges", "limits", "LimitRange"),
     cluster_wide("v1", "nodes", "no", "Node"),
     namespaced(
         "v1",
@@ -311,6 +313,9 @@ impl Cluster {
 
     /// Creates an object.
     pub(crate) fn create(&mut self, kind: &Kind, mut object: Value) -> Result<Value, ApiError> {
+        if kind.resource == "pods" {
+            self.admit_pod(&mut object)?;
+        }
         let change = self.changes + 1;
         let entries = object["data"]["entries"].clone();
         let metadata = &mut object["metadata"];

@@ -31,6 +31,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod admission;
 mod binding;
 mod cluster;
 mod controllers;
@@ -38,6 +39,7 @@ mod discovery;
 mod disks;
 mod exec;
 mod fault;
+mod forgery;
 mod hazards;
 mod nodes;
 mod poolers;
@@ -73,6 +75,7 @@ mod console;
 mod credentials;
 mod databases;
 mod dead_ends;
+mod dead_nodes;
 mod debug_log;
 mod deletion;
 mod directories;
@@ -94,8 +97,10 @@ mod mysql;
 mod namespace_owner;
 mod nats;
 mod new_volumes;
+mod next_pod;
 mod offline;
 mod pause;
+mod pause_length;
 mod permissions;
 mod pods;
 mod preflight;

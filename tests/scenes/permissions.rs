@@ -338,6 +338,9 @@ fn resizes_and_snapshots_need_exactly_the_documented_roles() {
 fn the_preflight_uses_exactly_the_documented_role() {
     let required = |dry_run: &str| {
         let scene = postgres();
+        // Some objects are read only if a quota is full.
+        crate::preflight::add_quota(&scene, "pods", 3);
+        scene.cluster(|cluster| cluster.max_pods = 3);
         scene.run(&["restart", "db-2", dry_run]).expect_exit(0);
         scene.permissions()
     };

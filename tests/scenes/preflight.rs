@@ -96,7 +96,7 @@ fn set_finalizer(scene: &Scene, object: &str, finalizer: &str) {
 }
 
 /// Turns the node of the primary off, and returns the command for a failover by exchange.
-fn fail_primary(scene: &Scene) -> Vec<&'static str> {
+pub(crate) fn fail_primary(scene: &Scene) -> Vec<&'static str> {
     scene.cluster(|cluster| {
         cluster.set_power("node-1", false);
         cluster.update_conditions("node-1");
@@ -156,7 +156,8 @@ fn the_primary_needs_room_on_the_node_of_its_next_volume() {
     let scene = one_local_volume();
     let mut containers = scene.object("pods/db-0")["spec"]["containers"].clone();
     containers[0]["resources"]["requests"]["cpu"] = json!("1");
-    scene.patch("pods/db-0", json!({"spec": {"containers": containers}}));
+    let template = json!({"spec": {"containers": containers}});
+    scene.patch("statefulsets/db", json!({"spec": {"template": template}}));
     scene.patch(
         "nodes/node-2",
         json!({"status": {"allocatable": {"cpu": "1"}}}),

@@ -9,6 +9,7 @@
 
 use serde_json::{Value, json};
 
+use super::admission::is_too_large;
 use super::binding::PROVISIONED_BY;
 use super::cluster::{Cluster, is_terminating};
 use super::controllers::{START, has_ended, name_of, pvcs_of};
@@ -62,6 +63,8 @@ impl Cluster {
         let is_tolerated = |taint: &Value| {
             elements(&pod["spec"]["tolerations"]).any(|one| one["key"] == taint["key"])
         };
+        let passes_cordon = node["spec"]["unschedulable"] != true
+            || is_tolerated(&json!({"key": "node.kubernetes.io/unschedulable"}));
         let required = "requiredDuringSchedulingIgnoredDuringExecution";
         let terms = &pod["spec"]["affinity"]["nodeAffinity"][required]["nodeSelectorTerms"];
         let pinned = &terms[0]["matchFields"][0]["values"][0];
@@ -84,10 +87,11 @@ impl Cluster {
             None => false,
         };
         node["status"]["conditions"][0]["status"] == "True"
-            && node["spec"]["unschedulable"] != true
+            && passes_cordon
             && elements(&node["spec"]["taints"]).all(is_tolerated)
             && (pinned.is_null() || pinned == name)
             && !(needs_cpu(pod) && is_full)
+            && !is_too_large(pod)
             && pvcs_of(pod).all(can_mount)
     }
 

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use serde_json::{Value, json};
 
 use crate::exec::prints;
+use crate::forgery::{self, ID, object_ref, step};
 use crate::interruptions::{add_finalizer, remove_finalizer};
 use crate::postgres::postgres;
 use crate::recorded;
@@ -13,47 +14,11 @@ use crate::scene::Scene;
 use crate::scene::steps_of;
 use crate::tenant_secrets::add_foreign_address;
 
-const ID: &str = "20260101-000000-000";
-
-fn object_ref(scene: &Scene, object: &str) -> Value {
-    let metadata = &scene.object(object)["metadata"];
-    json!({"name": metadata["name"], "uid": metadata["uid"]})
-}
-
-/// Writes the journal of an interrupted run with one step, as a user who can only write
-/// `ConfigMaps`.
+/// Writes the journal of an interrupted run with one step.
 fn forge(scene: &Scene, effect: &Value, change: impl FnOnce(&mut Value)) {
-    let uid = &scene.object("statefulsets/db")["metadata"]["uid"];
-    let step = json!({
-        "when": "always",
-        "requires": [],
-        "effect": effect,
-        "appliedWhen": "idempotent",
-        "ensures": [],
-        "undo": {"notNeeded": {"why": "x"}},
-        "limit": 1,
-    });
-    let mut plan = json!({
-        "format": 4,
-        "id": ID,
-        "madeAt": "2026-01-01T00:00:00Z",
-        "goal": "cleanup",
-        "workload": {"namespace": "shop", "name": "db", "uid": uid},
-        "engine": "postgres",
-        "maxLagBytes": 0,
-        "notes": [],
-        "phases": [{"steps": [step]}],
-    });
+    let mut plan = forgery::plan(scene, "db", "postgres", &[step(effect)]);
     change(&mut plan);
-    let labels = json!({
-        "kubectl-stateful.io/set-uid": uid,
-        "app.kubernetes.io/managed-by": "kubectl-stateful",
-    });
-    let metadata = json!({"name": format!("kubectl-stateful.db.{ID}"), "labels": labels});
-    scene.add(
-        "configmaps",
-        json!({"metadata": metadata, "data": {"plan": plan.to_string(), "entries": ""}}),
-    );
+    forgery::write(scene, "db", &plan, &[]);
 }
 
 fn command(pod: &Value, operation: &str, arguments: &[&str]) -> Value {
@@ -346,7 +311,7 @@ fn a_run_of_another_machine_shows_its_operations_and_needs_its_id() {
     );
     let shown = scene.run(&["resume", "db", "--dry-run"]).expect_exit(0);
     assert!(
-        shown.contains("run postgres.stop() in db-0")
+        shown.contains("stop the server in db-0 (postgres)")
             && shown.contains("not recorded on this machine"),
         "{shown:?}"
     );

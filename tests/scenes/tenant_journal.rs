@@ -1,35 +1,17 @@
 //! Journals and locks that the owner of a namespace has written, and an administrator meets.
 
-use kubectl_stateful::plan::FORMAT;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::disks::{MIGRATE, scheduled_scene};
+use crate::forgery::{self, ID, object_ref, step};
 use crate::migrate::{assert_runs_on, is_held};
 use crate::scene::Scene;
 use crate::scheduler::local_volume;
 use crate::sequences::two_databases;
 
-const ID: &str = "20260101-000000-000";
 const RESUME: [&str; 5] = ["resume", "a", "--yes", "--run", ID];
 const DRAIN: [&str; 3] = ["drain", "node-1", "--yes"];
-
-fn object_ref(scene: &Scene, object: &str) -> Value {
-    let metadata = &scene.object(object)["metadata"];
-    json!({"name": metadata["name"], "uid": metadata["uid"]})
-}
-
-fn step(effect: &Value) -> Value {
-    json!({
-        "when": "always",
-        "requires": [],
-        "effect": effect,
-        "appliedWhen": "idempotent",
-        "ensures": [],
-        "undo": {"notNeeded": {"why": "it changes nothing"}},
-        "limit": 1,
-    })
-}
 
 fn wait() -> Value {
     step(&json!({"wait": {"description": "wait for a-0 to be ready"}}))
@@ -67,34 +49,12 @@ fn drain_of_node_1() -> Value {
 
 /// Writes an unfinished run of statefulset/a, whose plan has these fields.
 fn forge(scene: &Scene, fields: &Value, events: &[Value]) {
-    let uid = &scene.object("statefulsets/a")["metadata"]["uid"];
-    let at = "2026-01-01T00:00:00Z";
-    let mut plan = json!({
-        "format": FORMAT,
-        "id": ID,
-        "origin": "own",
-        "madeAt": at,
-        "goal": {"restart": {"pod": "a-0"}},
-        "workload": {"namespace": "shop", "name": "a", "uid": uid},
-        "engine": "generic",
-        "maxLagBytes": 0,
-        "notes": [],
-    });
+    let mut plan = forgery::plan(scene, "a", "generic", &[]);
+    plan["goal"] = json!({"restart": {"pod": "a-0"}});
     for (key, value) in fields.as_object().unwrap() {
         plan[key] = value.clone();
     }
-    let mut entries = String::new();
-    for event in [json!("opened")].iter().chain(events) {
-        entries += &json!({"at": at, "author": "colleague@laptop", "event": event}).to_string();
-        entries.push('\n');
-    }
-    let labels = json!({
-        "kubectl-stateful.io/set-uid": uid,
-        "app.kubernetes.io/managed-by": "kubectl-stateful",
-    });
-    let metadata = json!({"name": format!("kubectl-stateful.a.{ID}"), "labels": labels});
-    let data = json!({"plan": plan.to_string(), "entries": entries});
-    scene.add("configmaps", json!({"metadata": metadata, "data": data}));
+    forgery::write(scene, "a", &plan, events);
 }
 
 /// The object and the ID of the newest run.
@@ -416,4 +376,36 @@ fn a_colleague_undoes_a_switchover_in_its_pause_with_one_answer() {
         output.contains("not recorded on this machine"),
         "{output:?}"
     );
+}
+
+#[test]
+fn a_colleague_learns_of_the_lock_first_and_then_gets_one_screen_and_one_question() {
+    let scene = scheduled_scene(&["data"]);
+    scene.kill_when(&MIGRATE, is_held);
+    scene.shell("rm -r .local").expect_exit(0);
+    let lease = format!("leases/{}", scene.names("leases").remove(0));
+    let held = json!({"metadata": {"annotations": null}, "spec": {"renewTime": null}});
+    scene.patch(&lease, held);
+    for args in [
+        &["resume", "db"][..],
+        &["undo", "db"],
+        &["undo", "db", "--abandon"],
+    ] {
+        let locked = scene.start_on_terminal(args).wait().expect_exit(6);
+        assert!(!locked.contains("[y/N]"), "{locked:?}");
+    }
+
+    let running = scene.start_on_terminal(&["resume", "db", "--take-over"]);
+    running.wait_for_text("[y/N]");
+    running.send_keys("y\r");
+    let output = running.wait().expect_exit(0);
+    let (before, after) = output.stdout.split_once("[y/N]").unwrap();
+    let (_, screen) = before.split_once("plan for").unwrap();
+    assert!(screen.lines().count() <= 24, "{screen}");
+    let (_, below_warning) = screen.rsplit_once("not recorded on this machine").unwrap();
+    assert!(below_warning.lines().count() <= 4, "{screen}");
+    for note in ["node-1 stays cordoned", "stateful cleanup db -n shop"] {
+        assert!(screen.contains(note) && after.contains(note), "{output:?}");
+    }
+    scene.run(&["cleanup", "db", "--yes"]).expect_exit(0);
 }

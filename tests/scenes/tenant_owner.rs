@@ -6,18 +6,19 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use kubectl_stateful::model::{
-    FENCE_LABEL, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, POSITION_ANNOTATION, keeper_name,
-    relocation_taint_value,
+    FENCE_LABEL, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE,
+    POSITION_ANNOTATION, keeper_name, relocation_taint_value,
 };
-use kubectl_stateful::plan::{FORMAT, Goal};
+use kubectl_stateful::plan::Goal;
 use serde_json::{Value, json};
 use strum::VariantNames;
 
 use crate::cluster::Cluster;
-use crate::controllers::{START, name_of};
+use crate::controllers::name_of;
 use crate::disks::{MIGRATE, scheduled_scene};
 use crate::exchange_sweep::{EXCHANGE, assert_serves_from, one_local_volume};
 use crate::exec::{fails, prints, sections};
+use crate::forgery::{self, ID, object_ref, step};
 use crate::migrate::{WRITER, assert_runs_on, is_held};
 use crate::postgres::postgres;
 use crate::promotions::{fence, postgres_answer};
@@ -30,10 +31,8 @@ use crate::scene::{Scene, steps_of};
 use crate::scheduler::local_volume;
 use crate::sweep::for_each;
 
-const ID: &str = "20260101-000000-000";
-
 /// Lets a journal pass the check of its scope, so that only the proofs of ownership remain.
-const OVERRIDE: [&str; 2] = ["--allow", "foreign-journal"];
+const OVERRIDE: [&str; 2] = ["--allow", "foreign-journal,node-off"];
 
 /// A fenced PV of another namespace, whose PVC has the same name as one of the tenant.
 const FOREIGN_VOLUME: &str = "persistentvolumes/victim-foreign";
@@ -47,7 +46,7 @@ const HELPER: &str = "pods/kubectl-stateful-db-1";
 
 const VOLUME_REFUSAL: &str = "its claimRef names no PVC of that database";
 
-const NODE_REFUSAL: &str = "the cluster does not relate node/";
+const NODE_REFUSAL: &str = "the cluster does not relate";
 
 /// Adds the objects of others. All have `victim` in their names.
 fn add_victims(scene: &Scene) {
@@ -104,11 +103,6 @@ fn harm(scene: &Scene) -> Vec<String> {
     found
 }
 
-fn reference(scene: &Scene, object: &str) -> Value {
-    let metadata = &scene.object(object)["metadata"];
-    json!({"name": metadata["name"], "uid": metadata["uid"]})
-}
-
 /// Replaces all journals with one whose first steps are `done`.
 fn write_journal(scene: &Scene, mut plan: Value, done: usize) {
     for resource in ["configmaps", "leases"] {
@@ -117,58 +111,28 @@ fn write_journal(scene: &Scene, mut plan: Value, done: usize) {
         }
     }
 
-    let mut events = vec![json!("opened")];
+    let mut events = Vec::new();
     for step in 0..done {
         events.extend([
             json!({"began": {"step": step}}),
             json!({"done": {"step": step}}),
         ]);
     }
-    let mut entries = String::new();
-    for event in events {
-        entries += &json!({"at": START, "author": "tenant", "event": event}).to_string();
-        entries.push('\n');
-    }
-
     plan["id"] = json!(ID);
-    let name = format!(
-        "kubectl-stateful.{}.{ID}",
-        plan["workload"]["name"].as_str().unwrap()
-    );
-    let labels = json!({
-        "kubectl-stateful.io/set-uid": plan["workload"]["uid"],
-        "app.kubernetes.io/managed-by": "kubectl-stateful",
-    });
-    let data = json!({"plan": plan.to_string(), "entries": entries});
-    scene.add(
-        "configmaps",
-        json!({"metadata": {"name": name, "labels": labels}, "data": data}),
+    forgery::write(
+        scene,
+        plan["workload"]["name"].as_str().unwrap(),
+        &plan,
+        &events,
     );
 }
 
 /// Resumes a forged journal of `db` with one effect. As an undo, no preflight refuses it.
 fn resume_forged(scene: &Scene, effect: &Value) -> Output {
-    let step = json!({
-        "when": "always",
-        "requires": [],
-        "effect": effect,
-        "appliedWhen": "idempotent",
-        "ensures": [],
-        "undo": {"notNeeded": {"why": "x"}},
-        "limit": 3,
-    });
-    let mut workload = reference(scene, "statefulsets/db");
-    workload["namespace"] = json!("shop");
-    let plan = json!({
-        "format": FORMAT,
-        "madeAt": START,
-        "goal": {"undo": {"of": "20251231-000000-000"}},
-        "workload": workload,
-        "engine": "postgres",
-        "maxLagBytes": 0,
-        "notes": [],
-        "phases": [{"steps": [step]}],
-    });
+    let mut step = step(effect);
+    step["limit"] = json!(3);
+    let mut plan = forgery::plan(scene, "db", "postgres", &[step]);
+    plan["goal"] = json!({"undo": {"of": "20251231-000000-000"}});
     write_journal(scene, plan, 0);
     scene.run(&[&["resume", "db", "--yes", "--run", ID][..], &OVERRIDE].concat())
 }
@@ -185,11 +149,11 @@ fn assert_stopped(original: &Scene, effect: &Value, message: &str) {
 
 /// A stage of a rebuild of db-2 in place.
 fn rebuild_stage(scene: &Scene, stage: &str, node: &str, volume: &str) -> Value {
-    let place = json!({"node": reference(scene, node), "architecture": "amd64"});
+    let place = json!({"node": object_ref(scene, node), "architecture": "amd64"});
     let claim = json!({
         "template": "data",
-        "claim": reference(scene, "persistentvolumeclaims/data-db-2"),
-        "volume": reference(scene, volume),
+        "claim": object_ref(scene, "persistentvolumeclaims/data-db-2"),
+        "volume": object_ref(scene, volume),
         "policy": "Delete",
         "bytes": 10_u64 << 30,
     });
@@ -243,8 +207,8 @@ fn a_forged_journal_changes_no_volume_of_another_database() {
     let scene = with_victims();
     let own = own_volume(&scene);
     for victim in [FOREIGN_VOLUME, NEIGHBOUR_VOLUME] {
-        let volume = reference(&scene, victim);
-        let claim = json!({"name": "data-db-2", "from": reference(&scene, &own), "to": volume});
+        let volume = object_ref(&scene, victim);
+        let claim = json!({"name": "data-db-2", "from": object_ref(&scene, &own), "to": volume});
         let rebinding =
             json!({"member": "db-2", "source": "db-0", "fenced": false, "claims": [claim]});
         for effect in [
@@ -288,7 +252,7 @@ fn a_pvc_that_names_a_fenced_volume_of_another_namespace_does_not_own_it() {
     assert_eq!(harm(&scene), [""; 0]);
 
     let bound =
-        json!([{"claim": reference(&scene, claim), "volume": reference(&scene, FOREIGN_VOLUME)}]);
+        json!([{"claim": object_ref(&scene, claim), "volume": object_ref(&scene, FOREIGN_VOLUME)}]);
     for fenced in [true, false] {
         let fence = json!({"fence": {"member": "db-2", "volumes": bound, "fenced": fenced}});
         assert_stopped(&scene, &fence, "is not the volume of pvc/data-db-2");
@@ -305,6 +269,7 @@ fn a_pvc_that_names_a_fenced_volume_of_another_namespace_does_not_own_it() {
 fn a_node_name_a_template_and_a_provisioned_volume_give_no_right_to_a_node() {
     let scene = with_victims();
     tolerate_in_template(&scene);
+    scene.patch(RESERVED_NODE, json!({"spec": {"taints": null}}));
     add_released_volume(&scene, "provisioned", "data-db-7");
     scene.patch(
         "pods/db-2",
@@ -315,7 +280,7 @@ fn a_node_name_a_template_and_a_provisioned_volume_give_no_right_to_a_node() {
         cluster.update_conditions("victim-node");
     });
 
-    let node = reference(&scene, RESERVED_NODE);
+    let node = object_ref(&scene, RESERVED_NODE);
     let own = own_volume(&scene);
     let cordon = json!({"cordon": {"node": node, "cordoned": true}});
     for effect in [
@@ -328,13 +293,8 @@ fn a_node_name_a_template_and_a_provisioned_volume_give_no_right_to_a_node() {
         assert_stopped(&scene, &effect, NODE_REFUSAL);
     }
 
-    // Without the taint the volume is a proof, but only if it can be read.
-    scene.patch(RESERVED_NODE, json!({"spec": {"taints": null}}));
-    let restricted = scene.copy();
-    restricted.forbid("list persistentvolumes");
-    resume_forged(&restricted, &cordon);
-    assert_eq!(harm(&restricted), [""; 0]);
-
+    // Only the report of the kubelet is a proof.
+    scene.patch("pods/db-2", json!({"status": {"phase": "Running"}}));
     resume_forged(&scene, &cordon);
     assert_eq!(scene.object(RESERVED_NODE)["spec"]["unschedulable"], true);
 }
@@ -351,17 +311,160 @@ fn a_forged_journal_removes_no_cordon_or_taint_of_another_database() {
         "labels": {namespace: "books", pod: "db-2"},
         "managedFields": [{"manager": manager, "fieldsV1": {"f:spec": {"f:unschedulable": {}}}}],
     });
-    let taint = json!({"key": OUT_OF_SERVICE_TAINT, "effect": "NoExecute"});
+    let taint =
+        json!({"key": OUT_OF_SERVICE_TAINT, "value": OUT_OF_SERVICE_VALUE, "effect": "NoExecute"});
     let spec = json!({"unschedulable": true, "taints": [taint]});
     scene.patch(RESERVED_NODE, json!({"metadata": metadata, "spec": spec}));
 
-    let node = reference(&scene, RESERVED_NODE);
+    let node = object_ref(&scene, RESERVED_NODE);
     for effect in [
         json!({"cordon": {"node": node, "cordoned": false}}),
         json!({"outOfService": {"node": node, "tainted": false, "member": "db-2"}}),
     ] {
         assert_stopped(&scene, &effect, NODE_REFUSAL);
     }
+}
+
+#[test]
+fn a_member_on_a_node_gives_no_right_to_remove_the_cordon_of_a_drain() {
+    let scene = postgres();
+    scene.kill_when(&["drain", "node-3", "--yes"], |cluster| {
+        cluster.find("nodes/node-3").unwrap()["spec"]["unschedulable"] == true
+    });
+    let node = object_ref(&scene, "nodes/node-3");
+    let uncordon = json!({"cordon": {"node": node, "cordoned": false}});
+    let refused = resume_forged(&scene, &uncordon).expect_exit(4);
+    assert!(refused.contains("`kubectl uncordon node-3`"), "{refused:?}");
+
+    // A member that stays terminating would keep a temporary uncordon in effect.
+    let stuck = scene.copy();
+    let deleted = json!({
+        "deletionTimestamp": crate::controllers::START,
+        "finalizers": ["example.com/backup"],
+    });
+    stuck.patch("pods/db-1", json!({"spec": {"nodeName": "node-3"}}));
+    stuck.patch("pods/db-2", json!({"metadata": deleted}));
+    let allow_return = rebuild_stage(&stuck, "allowReturn", "nodes/node-3", &own_volume(&stuck));
+    stuck.exec(|_, call| postgres_answer(call, &[]));
+    let waited = resume_forged(&stuck, &allow_return);
+    assert!(
+        waited.contains("db-2 is not scheduled on node-3"),
+        "{waited:?}"
+    );
+    assert_eq!(stuck.object("nodes/node-3")["spec"]["unschedulable"], true);
+
+    scene.patch("nodes/node-3", json!({"spec": {"unschedulable": null}}));
+    resume_forged(&scene, &uncordon).expect_exit(0);
+}
+
+fn out_of_service(scene: &Scene, tainted: bool) -> Value {
+    let node = object_ref(scene, "nodes/node-3");
+    json!({"outOfService": {"node": node, "tainted": tainted, "member": "db-2"}})
+}
+
+fn is_out_of_service(scene: &Scene) -> bool {
+    scene.object("nodes/node-3")["spec"]
+        .to_string()
+        .contains(OUT_OF_SERVICE_TAINT)
+}
+
+#[test]
+fn a_foreign_out_of_service_taint_needs_the_name_of_its_node_also_in_an_undo() {
+    for command in ["resume", "undo"] {
+        let scene = postgres();
+        set_power(&scene, "node-3", false);
+        let mut forged = step(&out_of_service(&scene, true));
+        forged["undo"] = json!({"reverse": forged});
+        let plan = forgery::plan(&scene, "db", "postgres", &[forged]);
+        write_journal(&scene, plan, usize::from(command == "undo"));
+
+        let refused = scene
+            .run(&[command, "db", "--yes", "--run", ID])
+            .expect_exit(4);
+        assert!(refused.contains("--allow node-off"), "{refused:?}");
+        for (answer, is_confirmed) in [("y\r", false), ("node-3\r", true)] {
+            let running = scene.start_on_terminal(&[command, "db"]);
+            running.wait_for_text("type node-3 to confirm");
+            running.send_keys(answer);
+            let output = running.wait();
+            assert_eq!(is_out_of_service(&scene), is_confirmed, "{output:?}");
+        }
+    }
+}
+
+#[test]
+fn an_automatic_undo_of_a_foreign_run_does_nothing_that_needs_a_typed_name() {
+    let scene = postgres();
+    set_power(&scene, "node-3", false);
+    let claim = object_ref(&scene, "persistentvolumeclaims/data-db-2");
+    for hidden in [
+        out_of_service(&scene, true),
+        json!({"deleteClaim": {"claim": claim}}),
+    ] {
+        let mut failing = step(&json!({"wait": {"description": ""}}));
+        failing["ensures"] = json!([{"set": {"readyPods": 9}}]);
+        let mut plan = forgery::plan(&scene, "db", "postgres", &[failing]);
+        plan["phases"][0]["onFailure"] = json!("rollBack");
+        plan["phases"][0]["undo"] = json!({"finally": step(&hidden)});
+
+        let scene = scene.copy();
+        scene.exec(|_, call| postgres_answer(call, &[]));
+        write_journal(&scene, plan, 0);
+        let output = scene
+            .run(&["resume", "db", "--yes", "--run", ID])
+            .expect_exit(5);
+        assert!(output.contains("which needs a confirmation"), "{output:?}");
+        assert_eq!(scene.changes(), [""; 0]);
+    }
+}
+
+#[test]
+fn the_labels_of_an_earlier_out_of_service_taint_prove_nothing() {
+    let scene = postgres();
+    set_power(&scene, "node-3", false);
+    resume_forged(&scene, &out_of_service(&scene, true)).expect_exit(0);
+    let untaint = out_of_service(&scene, false);
+
+    let control = scene.copy();
+    resume_forged(&control, &untaint).expect_exit(0);
+    assert!(!is_out_of_service(&control));
+
+    let later =
+        json!({"key": OUT_OF_SERVICE_TAINT, "value": "nodeshutdown", "effect": "NoExecute"});
+    scene.patch("nodes/node-3", json!({"spec": {"taints": [later]}}));
+    assert_stopped(&scene, &untaint, NODE_REFUSAL);
+}
+
+#[test]
+fn an_endpoint_gets_the_address_and_node_of_its_pod_and_not_those_in_the_journal() {
+    let scene = postgres();
+    let metadata = json!({"name": "direct", "labels": {"kubernetes.io/service-name": "direct"}});
+    let endpoints = json!([{"addresses": ["10.0.0.1"], "nodeName": "node-1"}]);
+    let slice = json!({"metadata": metadata, "addressType": "IPv4", "endpoints": endpoints});
+    scene.add("endpointslices", slice);
+
+    let mut list = object_ref(&scene, "endpointslices/direct");
+    list["kind"] = json!("endpointSlice");
+    let target = |pod: &str, address: &str| {
+        json!({
+            "pod": object_ref(&scene, pod),
+            "address": address,
+            "node": "victim-node",
+        })
+    };
+    let replacement = json!({
+        "service": "direct",
+        "list": list,
+        "from": target("pods/db-0", "10.0.0.1"),
+        "to": target("pods/db-1", "10.9.9.9"),
+    });
+    resume_forged(&scene, &json!({"replaceEndpoint": replacement})).expect_exit(0);
+
+    let pod = scene.object("pods/db-1");
+    assert_eq!(
+        scene.object("endpointslices/direct")["endpoints"],
+        json!([{"addresses": [pod["status"]["podIP"]], "nodeName": pod["spec"]["nodeName"]}])
+    );
 }
 
 #[test]
@@ -444,6 +547,19 @@ fn a_colleague_resumes_or_undoes_a_copy() {
         "node-1",
         &as_colleague(&scene, &["undo", "db"]).expect_exit(0),
     );
+}
+
+#[test]
+fn a_colleague_returns_a_member_to_a_node_that_stays_cordoned() {
+    let scene = scheduled_scene(&["data"]);
+    scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
+    scene.kill_when(&MIGRATE, |cluster| {
+        is_held(cluster) && cluster.find(WRITER).is_none()
+    });
+    let output = as_colleague(&scene, &["undo", "db"]).expect_exit(0);
+    assert_runs_on(&scene, "node-1", &output);
+    let changes = scene.changes().join("\n");
+    assert!(!changes.contains("nodes/node-1"), "{changes}");
 }
 
 /// Three members with network volumes. Only q-1 is on node-2.

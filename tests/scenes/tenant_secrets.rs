@@ -109,7 +109,7 @@ fn only_running_sentinel_pods_may_get_the_password_of_redis() {
                 shared.lock().unwrap().push(table.to_owned());
             }
         }
-        let asks = "== masters@10.8.0.3:26379\nit gets no password\n== end";
+        let asks = "== withheld@10.8.0.3:26379\n== masters@10.8.0.3:26379\nrefused\n== end";
         prints(redis_state(call, &[1]).replace("== end", asks))
     });
     scene.status("redis");
@@ -142,4 +142,43 @@ fn a_standby_joins_the_statefulset_that_it_names_only_from_the_address_of_that_p
     let pod = scene.object("pods/db-read-0");
     assert!(is_joined_from(pod["status"]["podIP"].as_str().unwrap()));
     assert!(!is_joined_from("10.9.9.9"));
+}
+
+#[test]
+fn a_plan_shows_its_hooks_without_their_passwords() {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    let annotations = json!({
+        "kubectl-stateful.io/hook-before-removal": r#"["leave", "--password", "canary"]"#,
+        "kubectl-stateful.io/hook-removed": r#"["sh", "-c", "PGPASSWORD=canary is-gone"]"#,
+        "kubectl-stateful.io/hook-undo-removal": r#"["join", "http://a:canary@q"]"#,
+        "kubectl-stateful.io/hook-role": r#"["role"]"#,
+    });
+    scene.patch(
+        "statefulsets/q",
+        json!({"metadata": {"annotations": annotations}}),
+    );
+    scene.exec(|_, _| prints("peer"));
+
+    let plan = scene.plan(&["scale-down", "q", "--by", "1"]).to_string();
+    for shown in ["--password", "is-gone", "http://***@q"] {
+        assert!(plan.contains(shown), "{plan}");
+    }
+    assert!(!plan.contains("canary"), "{plan}");
+}
+
+#[test]
+fn an_announced_name_joins_a_statefulset_only_if_its_pod_agrees() {
+    let scene = two_sets();
+    scene.patch(
+        "statefulsets/db-read",
+        json!({"spec": {"serviceName": "other"}}),
+    );
+    let is_joined_with_source = |source: &'static str| {
+        scene.exec(move |_, call| prints(answer(call)?.stdout.replace("db-0.db", source)));
+        scene
+            .run(&["promote", "db", "--failover", "--dry-run"])
+            .contains("are one database")
+    };
+    assert!(is_joined_with_source("db-0.db"));
+    assert!(!is_joined_with_source("elsewhere"));
 }

@@ -100,6 +100,21 @@ fn safe_switchover_loses_no_data_and_can_be_undone() {
 }
 
 #[test]
+fn a_standby_with_a_password_does_not_depend_on_the_form_of_its_host_name() {
+    let set = start_with_data();
+    set.wait_until_all_replicate_from(0);
+    let state = sql(
+        &set,
+        1,
+        include_str!("../../src/engines/postgres/probe.sql"),
+    );
+    assert!(
+        state.contains(r#""depends_on_host_name": false"#),
+        "{state}"
+    );
+}
+
+#[test]
 fn switchover_works_with_a_read_only_root_file_system() {
     let mut set = start_with_data();
     set.remount_read_only("/");

@@ -467,7 +467,7 @@ fn a_sentinel_gets_the_password_only_after_its_own_login_and_in_a_sentinel_pod()
 
     let login = r"AUTH a-password\nCLIENT SETNAME sentinel-3-pubsub\nSUBSCRIBE a";
     connect(&set, login, " sub=1 ");
-    assert!(probe_with_sentinel_pod(&set, 1).contains("\nit gets no password"));
+    assert!(probe_with_sentinel_pod(&set, 1).contains("\n== withheld@"));
     assert!(!has_password());
 
     probe_with_sentinel_pod(&set, 2);

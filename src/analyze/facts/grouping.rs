@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::context::DatabaseContext;
-use super::index::{Index, selects_labels};
+use super::index::Index;
 use super::members;
 use crate::analyze::{Criteria, POD_NAME_LABEL};
 use crate::engines;
 use crate::model::{
     DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload,
+    split_ordinal,
 };
 
 /// Labels with which an operator names a cluster that has several owners, one for each datacenter.
@@ -256,7 +257,7 @@ fn add_service_names(snapshot: &mut Snapshot) {
                 .filter(|other| set.is_in_database_of(other))
         };
         let own = snapshot.services.iter().filter(|service| {
-            let selects = |set: &&Workload| selects_labels(service, &set.template.labels);
+            let selects = |set: &&Workload| service.selects_labels(&set.template.labels);
             service.meta.namespace == set.meta.namespace
                 && !service.selector.is_empty()
                 && selects(&set)
@@ -305,7 +306,8 @@ fn add_service_names(snapshot: &mut Snapshot) {
 /// ordinal in its own name.
 fn dedicated_pod(service: &Service) -> Option<&str> {
     let pod = service.selector.get(POD_NAME_LABEL)?;
-    let (set, ordinal) = pod.rsplit_once('-')?;
+    let (set, ordinal) = split_ordinal(pod)?;
+    let ordinal = ordinal.to_string();
     let count = |name: &str| name.split('-').filter(|word| *word == ordinal).count();
     (count(&service.meta.name) > count(set)).then_some(pod)
 }
@@ -352,14 +354,15 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
                 .and_then(|name| index.service(own.meta.namespace.as_str(), name));
             let service =
                 service.filter(|service| service.is_host(host) && !service.selector.is_empty());
-            let is_selected = |pod: &Pod| {
-                service.is_some_and(|service| selects_labels(service, &pod.meta.labels))
-            };
+            let is_selected =
+                |pod: &Pod| service.is_some_and(|service| service.selects_labels(&pod.meta.labels));
             if let [(set, pod)] = pods
                 .iter()
                 .filter(|(_, pod)| pod.is_host(host) || is_selected(pod))
                 .collect::<Vec<_>>()[..]
                 && !is_impersonated(pod, host, &topology)
+                && (!is_only_announced(pod, host, &topology)
+                    || may_follow(&index, set, pod, &database, criteria))
             {
                 links.insert([own.meta.uid.clone(), set.meta.uid.clone()]);
             }
@@ -368,6 +371,52 @@ fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     let mut links = Vec::from_iter(links);
     links.sort();
     links
+}
+
+/// Whether nothing but the name that a follower has chosen relates a pod to a database.
+fn is_only_announced(pod: &Pod, host: &str, topology: &Topology) -> bool {
+    let is_proven = topology.members.iter().any(|member| {
+        member.source.as_deref() == Some(host)
+            || member
+                .follower_addresses
+                .iter()
+                .any(|(_, address)| pod.ip.as_ref() == Some(address))
+    });
+    let mut names = topology
+        .members
+        .iter()
+        .flat_map(|member| member.followers.iter().flatten());
+    !is_proven && names.any(|name| name.split(HOST_SEPARATORS).any(|word| word == host))
+}
+
+/// Whether a pod of `set` itself reports that it replicates from `database`, or has yet to be
+/// queried.
+fn may_follow<'a>(
+    index: &'a Index<'a>,
+    set: &'a Workload,
+    pod: &'a Pod,
+    database: &DatabaseContext<'_>,
+    criteria: &Criteria,
+) -> bool {
+    if index.outputs(pod).next().is_none() {
+        let (engine, _) = engines::recognise(set, criteria.engine.as_deref());
+        return engines::container(engine, set, pod, None).is_some_and(|name| pod.runs(&name));
+    }
+
+    let (_, topology) = members::read(&DatabaseContext::new(index, &[set]), criteria);
+    let Some(source) = topology
+        .member(&pod.name())
+        .and_then(|member| member.source.as_deref())
+    else {
+        return false;
+    };
+    let services = index.services_in(pod.meta.namespace.as_str());
+    let service = services
+        .iter()
+        .find(|service| service.is_host(source) || service.cluster_ip == source);
+    database
+        .pods()
+        .any(|own| own.is_host(source) || service.is_some_and(|service| service.selects(own)))
 }
 
 /// Whether only followers at other addresses than that of the pod call themselves `host`.

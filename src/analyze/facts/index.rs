@@ -8,7 +8,7 @@ use super::reach::{NodeAccess, NodeIndex};
 use crate::model::{
     Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, KEEPER_LABEL, Meta,
     NetworkPolicy, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot,
-    StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
+    StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, split_ordinal,
 };
 use crate::phrase::Quote;
 
@@ -401,7 +401,7 @@ impl<'a> Index<'a> {
         labels: &BTreeMap<String, String>,
     ) -> Vec<&'a Service> {
         self.services_by_label
-            .find(namespace, labels, |service| selects_labels(service, labels))
+            .find(namespace, labels, |service| service.selects_labels(labels))
     }
 
     pub(crate) fn autoscalers(&self, workload: &Workload) -> &[&'a Autoscaler] {
@@ -467,15 +467,6 @@ pub(crate) fn accepts_pods(node: &Node) -> bool {
             .any(|taint| matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute"))
 }
 
-/// Whether a Service selects pods with these labels.
-pub(crate) fn selects_labels(service: &Service, labels: &BTreeMap<String, String>) -> bool {
-    !service.selector.is_empty()
-        && service
-            .selector
-            .iter()
-            .all(|(key, value)| labels.get(key) == Some(value))
-}
-
 fn controlling_set(pod: &Pod) -> Option<Name<'_>> {
     let owner = pod
         .meta
@@ -503,11 +494,8 @@ fn claim_stem(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {
     if claim.meta.labels.contains_key(KEEPER_LABEL) {
         return None;
     }
-    let (stem, ordinal) = claim.meta.name.rsplit_once('-')?;
-    Some((
-        (claim.meta.namespace.as_str(), stem),
-        (parse_ordinal(ordinal)?, claim),
-    ))
+    let (stem, ordinal) = split_ordinal(&claim.meta.name)?;
+    Some(((claim.meta.namespace.as_str(), stem), (ordinal, claim)))
 }
 
 /// Endpoints by host name, without which a pod has no DNS name. A pod can be in several

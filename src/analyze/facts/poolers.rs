@@ -3,7 +3,6 @@
 
 use itertools::Itertools;
 
-use super::index::selects_labels;
 use crate::engines::pgbouncer::{self, Console, Pool};
 use crate::model::{
     ContainerName, Endpoint, POOLER_PROBE, Pod, PodName, ProbeOutput, Recipient, Service, Snapshot,
@@ -124,7 +123,7 @@ fn route<'a>(
                 .filter(is_own)
                 .any(|one| member.ip.iter().any(|ip| one.addresses.contains(ip)))
         }
-        PoolWay::Service(service) => selects_labels(service, &member.meta.labels),
+        PoolWay::Service(service) => service.selects_labels(&member.meta.labels),
     };
     let members: Vec<PodName> = members
         .iter()

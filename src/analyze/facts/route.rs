@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::index::selects_labels;
 use crate::model::{
     AddressList, Endpoint, Known, Meta, Pod, PodName, Resource, Service, Snapshot,
     WRITES_ANNOTATION, Workload,
@@ -167,21 +166,21 @@ impl<'a> Database<'a, '_> {
             Some(_) => is_for_writes(service) && !is_sharded,
             None => false,
         };
-        let is_fixed = |service: &Service| selects_labels(service, &set.template.labels);
+        let is_fixed = |service: &Service| service.selects_labels(&set.template.labels);
         let is_movable = |service: &&Service| {
             let mut labels = service
                 .selector
                 .iter()
                 .filter(|(key, _)| !is_in_selector(sets.iter().copied(), key));
             let by_label = labels.any(|(key, value)| is_primary_label(key, value))
-                && selects_labels(service, &primary.meta.labels);
+                && service.selects_labels(&primary.meta.labels);
             let by_address =
                 || others().any(|to| address_list(snapshot, service, primary, to).is_some());
             !is_fixed(service) && (by_label || service.selector.is_empty() && by_address())
         };
         let is_exclusive = |service: &&Service| {
-            selects_labels(service, &primary.meta.labels)
-                && !others().any(|pod| selects_labels(service, &pod.meta.labels))
+            service.selects_labels(&primary.meta.labels)
+                && !others().any(|pod| service.selects_labels(&pod.meta.labels))
         };
         let mut route = Route {
             exclusive: services().filter(is_exclusive).collect(),

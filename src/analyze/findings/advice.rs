@@ -53,6 +53,13 @@ const WITH_LOG: [Code; 5] = [
     Code::PodWithoutMember,
 ];
 
+/// Findings in which a server itself reports a failure.
+const SELF_REPORTED: [Code; 3] = [
+    Code::ReplicaDisconnected,
+    Code::PersistenceFails,
+    Code::MemberNotServing,
+];
+
 /// The cause if the scheduler has different reasons for different nodes.
 const SEVERAL_REASONS: &str = "fits on no node";
 
@@ -183,6 +190,15 @@ fn parse(table: &str) -> Vec<Advice> {
 }
 
 impl Advice {
+    /// Whether it declares damage, or suggests a change.
+    fn is_grave(&self) -> bool {
+        self.critical
+            || self
+                .options
+                .iter()
+                .any(|option| matches!(option.command, Some(Template::Change(_))))
+    }
+
     fn is_for(&self, engine: &str, code: Code) -> bool {
         let codes = if self.codes.is_empty() {
             &WITH_OUTPUT[..]
@@ -236,6 +252,9 @@ pub(crate) fn apply<'a>(
         // The output of a probe is known only from an Event, which any user of the namespace can
         // write. Damage needs the member's own log or answer.
         let is_from_event = evidence.contains(evidence::PROBE_FAILED);
+        // Clients write into the log of a server that responds. So a grave cause needs more than
+        // the log: the server is down, or reports a failure itself.
+        let state_agrees = !around.responds() || SELF_REPORTED.contains(&code);
         let matches = |row: &&Advice| {
             let is_reported = row.is_for(engine, code)
                 && row.fits(variant, &evidence)
@@ -248,7 +267,9 @@ pub(crate) fn apply<'a>(
                     code
                 },
             );
-            (is_reported || reads_log && row.fits(variant, &logged))
+            let is_logged =
+                reads_log && row.fits(variant, &logged) && (state_agrees || !row.is_grave());
+            (is_reported || is_logged)
                 && row.when.iter().all(|fact| around.holds(*fact, is_reported))
                 && !row
                     .unless
@@ -363,6 +384,13 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             reported: finding.reported(),
             member_id,
         }
+    }
+
+    /// Whether the server of the member has reported its role.
+    fn responds(&self) -> bool {
+        self.ordinal
+            .and_then(|own| self.topology.member(&own.name))
+            .is_some_and(|member| member.role.value().is_some())
     }
 
     fn holds(&self, fact: Fact, is_reported: bool) -> bool {

@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use super::log::{Level, Log};
+use super::log::{Level, Log, unverified_error};
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::index::Index;
 use crate::analyze::facts::state::{self, RECENT_RESTART_SECONDS};
@@ -95,6 +95,9 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
         .rev()
         .filter_map(line)
         .max_by_key(|(_, message)| message.level);
+    let has_error = gravest
+        .as_ref()
+        .is_some_and(|(_, message)| message.level >= Level::Error);
     let mut quotes = Vec::from_iter(gravest.map(|(pod, message)| {
         let source = if message.level > Level::Info {
             Source::Log
@@ -107,6 +110,13 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
             text: message.excerpt(),
         }
     }));
+    if !has_error {
+        quotes.extend(
+            witnesses
+                .iter()
+                .find_map(|(set, ordinal)| unverified_excerpt(set, ordinal, engine)),
+        );
+    }
     if let ([(set, OrdinalContext { pod: Some(pod), .. })], Subject::Pod(_)) =
         (&witnesses[..], &finding.subject)
     {
@@ -131,6 +141,20 @@ pub(super) fn quote(database: &DatabaseContext<'_>, engine: &str, finding: &mut 
             .is_none_or(|evidence| !repeats(evidence, quote.text.unmarked()))
     });
     finding.quotes = quotes;
+}
+
+fn unverified_excerpt<'a>(
+    set: &SetContext<'a>,
+    ordinal: &OrdinalContext<'a>,
+    engine: &str,
+) -> Option<Excerpt> {
+    let pod = ordinal.pod?;
+    let log = set.index.log(pod, &container(set, ordinal, engine)?.name)?;
+    Some(Excerpt {
+        pod: pod.name(),
+        source: Source::UnverifiedLog,
+        text: unverified_error(log)?.excerpt(),
+    })
 }
 
 /// Whether a quote has only what the evidence has: a server reports the error that it logs.

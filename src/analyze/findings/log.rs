@@ -4,7 +4,7 @@ use itertools::Itertools;
 use serde_json::Value;
 
 use super::advice;
-use super::client_lines::without_clients;
+use super::authorship::{Author, attribute};
 use crate::phrase::{self, Quote};
 
 /// So many messages count as the end of a log.
@@ -81,6 +81,9 @@ const OF_CLIENTS: &[&str] = &[
     "due to administrator command",
     "from client",
 ];
+
+/// Healthy servers log these all day, so they are not worth a quotation.
+const FAILED_LOGINS: &[&str] = &["user \"", "role \"", "database \""];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
@@ -229,17 +232,32 @@ fn of_json(line: &str) -> Option<(Option<Level>, String)> {
     ))
 }
 
-/// The messages of a log, the oldest first, without the frames of stack traces and the statements
-/// of clients.
+/// The last recent error that either the server or a client has worded.
+pub(super) fn unverified_error(log: &Quote) -> Option<Message> {
+    let lines = attribute(log.unmarked());
+    for (author, line) in lines.into_iter().rev().take(3 * LAST_MESSAGES) {
+        let message = Message::parse(line);
+        let has = |texts: &[&str]| texts.iter().any(|text| message.lower.contains(text));
+        if author == Author::Server && has(RECOVERED) {
+            return None;
+        }
+        if author == Author::Unknown && message.level >= Level::Error && !has(FAILED_LOGINS) {
+            return Some(message);
+        }
+    }
+    None
+}
+
+/// The server's own messages in a log, the oldest first, without the frames of stack traces.
 pub(super) struct Log(Vec<Message>);
 
 impl Log {
     pub(super) fn parse(log: &Quote) -> Self {
         let (mut lines, mut is_source) = (Vec::<String>::new(), false);
-        for line in without_clients(log.unmarked())
-            .into_iter()
-            .filter(|line| line.contains(char::is_alphabetic))
-        {
+        for (author, line) in attribute(log.unmarked()) {
+            if author != Author::Server || !line.contains(char::is_alphabetic) {
+                continue;
+            }
             // Python prints the source below each frame.
             let is_frame = is_source && line.starts_with(' ')
                 || ["at ", "\"at ", "... ", "File \""]
@@ -415,7 +433,7 @@ mod tests {
     #[test]
     fn the_severity_is_that_of_the_format() {
         for (line, level) in [
-            ("2026-12-01 02:59:50 UTC [7] FATAL:  x", Level::Fatal),
+            ("2026-12-01 02:59:50 UTC [1] FATAL:  x", Level::Fatal),
             (
                 "2026-12-01T02:59:50Z 0 [Warning] [MY-1] a fatal x",
                 Level::Warning,

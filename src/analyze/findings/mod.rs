@@ -12,8 +12,8 @@ use database::{empty_primary, poolers, replication, responses, scaled_away, writ
 use storage::{attachments, claims, locations, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
+mod authorship;
 pub(super) mod causes;
-mod client_lines;
 pub(super) mod database;
 pub(super) mod evidence;
 mod gaps;
@@ -42,7 +42,7 @@ pub(super) fn find<'a>(
     rollout::find_set(context, &mut findings);
     rollout::find(context, &head.rollout, (engine, topology), &mut findings);
     ordinals::find(context, &mut findings);
-    orphans::find(context, topology, orphaned_claims, &mut findings);
+    orphans::find(database, context, topology, orphaned_claims, &mut findings);
     scaled_away::find(database, context, topology, orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
@@ -64,7 +64,7 @@ pub(super) fn find<'a>(
     empty_primary::find(database, context, engine, topology, &mut findings);
     writes::find(database, context, engine, topology, &mut findings);
     poolers::find(database, context, topology, &mut findings);
-    runs::find(context, topology, &mut findings);
+    runs::find(database, context, topology, &mut findings);
     responses::find_idle(context, topology, &mut findings);
     gaps::find(context, recognised, &mut findings);
     for finding in &mut findings {

@@ -6,7 +6,6 @@ use itertools::Itertools;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::rows;
-use crate::analyze::selects_labels;
 use crate::model::{
     Code, Finding, Form, Node, Pod, Resource, Severity, Topology, Variant, Verb,
     blocking_connection, blocking_dns,
@@ -248,7 +247,7 @@ pub(super) fn why_unresolved(set: &SetContext<'_>, text: &str) -> Option<String>
             .index
             .pods_in(set.namespace())
             .iter()
-            .filter(|pod| selects_labels(service, &pod.meta.labels));
+            .filter(|pod| service.selects_labels(&pod.meta.labels));
         (service.is_headless()
             && !service.publish_not_ready
             && selected.map(Pod::is_ready).max() == Some(false))

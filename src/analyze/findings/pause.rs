@@ -4,8 +4,8 @@ use super::runs::is_planned;
 use crate::analyze::facts::Facts;
 use crate::analyze::facts::context::DatabaseContext;
 use crate::model::{
-    Call, Code, Finding, Remedy, Request, Resource, Role, RunState, Severity, Topology,
-    UnfinishedRun, WritePause, Writes,
+    Call, Code, Finding, PodName, Remedy, Request, Resource, Role, RunState, Severity, Topology,
+    UnfinishedRun, WayOut, WritePause, Writes,
 };
 
 /// With such a finding, clients cannot write although there is a primary.
@@ -20,12 +20,12 @@ const BLOCKING_WRITES: [Code; 7] = [
 ];
 
 /// Whether a pause still lasts. Its first step may not have been sent, and its last one may have
-/// succeeded without an entry in the journal.
+/// succeeded without an entry in the journal. `primary` is [`WritePause::primary`].
 pub(crate) fn writes(
     database: &DatabaseContext<'_>,
     topology: &Topology,
     sets: &[Facts],
-    pause: &WritePause,
+    primary: Option<&PodName>,
 ) -> Writes {
     let mut findings = sets.iter().flat_map(|set| &set.findings);
     if findings.any(|finding| finding.is_acute() && BLOCKING_WRITES.contains(&finding.code)) {
@@ -38,10 +38,7 @@ pub(crate) fn writes(
 
     let mut verdict = Writes::Down;
     for ordinal in database.ordinals() {
-        let has_clients = pause
-            .primary
-            .as_ref()
-            .is_none_or(|primary| *primary == ordinal.name);
+        let has_clients = primary.is_none_or(|primary| *primary == ordinal.name);
         let Some(pod) = ordinal.pod else { continue };
         if !has_clients || !ordinal.is_ready() {
             continue;
@@ -67,7 +64,7 @@ pub(super) fn find(
     run: &UnfinishedRun,
 ) -> Option<Finding> {
     let pause = run.write_pause.as_ref()?;
-    let alarm = writes(database, topology, sets, pause).alarm()?;
+    let alarm = writes(database, topology, sets, pause.primary.as_ref()).alarm()?;
     let set = database
         .sets
         .iter()
@@ -75,6 +72,24 @@ pub(super) fn find(
     let finding = Finding::sentence(Severity::Critical, Code::WritesDown, set.workload, alarm)
         .evidence(&run.summary);
     let end_pause = set.plugin(Request::EndPause(pause.clone()));
+    if let Some(node) = &pause.lost_node {
+        let resume = Request::EndPause(WritePause {
+            way_out: WayOut::Resume,
+            lost_node: None,
+            ..pause.clone()
+        });
+        return Some(
+            finding
+                .why(format!(
+                    "the new volumes of the primary need node/{node}, which is down"
+                ))
+                .option(
+                    "start it with its old volumes, without any writes since the exchange",
+                    end_pause,
+                )
+                .option("or bring that node back, and continue", set.plugin(resume)),
+        );
+    }
     if run.state == RunState::Running {
         // The command would take the lock from a process that is about to end the pause.
         return Some(

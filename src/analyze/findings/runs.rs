@@ -134,16 +134,30 @@ pub(super) fn is_planned(
                 .is_some_and(is_changed)
 }
 
-pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+pub(crate) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
     let set = || context.workload.name();
     find_pods_behind_fence(context, findings);
     let runs = context.index.runs().unwrap_or_default();
-    let mut states = Vec::new();
+    // A run has its journal at one StatefulSet, but may hold and fence the members of all.
+    let states: Vec<RunState> = runs
+        .iter()
+        .filter(|run| {
+            database
+                .sets
+                .iter()
+                .any(|set| set.workload.meta.uid == run.workload)
+        })
+        .map(|run| run.state)
+        .collect();
     for run in runs
         .iter()
         .filter(|run| run.workload == context.workload.meta.uid)
     {
-        states.push(run.state);
         let finding = |severity, code, predicate| {
             Finding::new(severity, code, context.workload, predicate).evidence(&run.summary)
         };
@@ -153,7 +167,7 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             run.changes.join("; ")
         };
         let stopped = |request: Request| {
-            let (severity, blocked) = match member_kept_down(context) {
+            let (severity, blocked) = match member_kept_down(database) {
                 Some(member) => (Severity::Critical, format!("{member} stays down until")),
                 None => (
                     Severity::Warning,
@@ -228,14 +242,15 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
 }
 
 /// A member that a run has stopped, and holds.
-fn member_kept_down<'c>(context: &'c SetContext<'_>) -> Option<&'c PodName> {
+fn member_kept_down<'c>(database: &'c DatabaseContext<'_>) -> Option<&'c PodName> {
     let is_down = |ordinal: &&OrdinalContext<'_>| {
         ordinal
             .pod
             .is_some_and(|pod| pod.is_held() && pod.meta.deleting.is_some())
     };
-    context
-        .desired_ordinals()
+    database
+        .ordinals()
+        .filter(|ordinal| ordinal.wanted)
         .find(is_down)
         .map(|ordinal| &ordinal.name)
 }
@@ -383,7 +398,7 @@ fn with_unfence_option(
     )
 }
 
-/// A former primary that has not rejoined. `states` are those of the runs of its StatefulSet.
+/// A former primary that has not rejoined. `states` are those of the runs of its database.
 fn fenced_member(
     context: &SetContext<'_>,
     topology: &Topology,
@@ -489,7 +504,7 @@ fn fenced_member(
 }
 
 /// The pods that abandoned runs have left held. `states` are those of the runs of their
-/// StatefulSet.
+/// database.
 fn find_holds(
     context: &SetContext<'_>,
     topology: &Topology,

@@ -1,11 +1,13 @@
 //! Nodes that are Ready but still tainted as out of service.
 
 use super::build::{Change, TestCluster, labels, next};
-use crate::model::{Code, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, Severity, Taint};
+use crate::model::{
+    Code, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, Severity, Taint,
+};
 
 fn add_taint(cluster: &mut TestCluster) {
     let [key, value, effect] =
-        [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
+        [OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, "NoExecute"].map(str::to_owned);
     cluster.node(2).taints.push(Taint { key, value, effect });
 }
 

@@ -150,6 +150,7 @@ fn a_promoted_candidate_ends_the_pause_only_if_clients_follow_it() {
             is_local: false,
             primary: primary.map(Into::into),
             way_out: WayOut::Resume,
+            lost_node: None,
         });
         cluster.report().findings
     };

@@ -423,6 +423,22 @@ impl Change<'_> {
         Err(Box::pin(self.unfinished_run_failure(open, journals)).await)
     }
 
+    /// Refuses to continue, undo or abandon a run while another one is unfinished, or if its lock
+    /// would make the answer to the question useless.
+    async fn ensure_can_take(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let found = self
+            .ensure_no_unfinished_run(journals, Some(&run.plan.id))
+            .await?;
+        if self.needs_confirmation()
+            && !journals.take_over
+            && let Some(open) = found.unfinished()
+            && let Some(conflict) = journals.lock_conflict(open).await
+        {
+            return Err(journal_failure(&conflict));
+        }
+        Ok(())
+    }
+
     /// The failure of a command that meets an unfinished run.
     async fn unfinished_run_failure(&self, open: &StoredRun, journals: &Journals<'_>) -> Failure {
         if let Some(conflict) = journals.lock_conflict(open).await {
@@ -560,13 +576,9 @@ pub(super) fn not_confirmed() -> Failure {
 fn deletion_confirmations<'s>(
     steps: impl IntoIterator<Item = &'s Step>,
 ) -> impl Iterator<Item = Confirmation> {
-    steps.into_iter().filter_map(|step| {
-        let (_, object) = step.effect.deleted_storage()?;
-        Some(Confirmation {
-            statement: format!("{} (cannot be undone)", step.effect),
-            word: object.name.clone(),
-        })
-    })
+    steps
+        .into_iter()
+        .filter_map(|step| step.effect.deletion_confirmation())
 }
 
 fn unexpected(error: impl std::fmt::Display) -> Failure {

@@ -6,13 +6,14 @@ use jiff::SignedDuration;
 use tokio::time::{Instant, timeout};
 
 use super::Change;
+use super::report::PROBE_PERIOD;
 use crate::analyze::{Analysis, Criteria};
 use crate::commands::journal_args::{resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, StoredRun, write_pause};
-use crate::model::{Command, Request, Snapshot, WayOut, WritePause, Writes};
-use crate::phrase::{self, text};
+use crate::model::{Command, PodName, Request, Snapshot, WayOut, Writes};
+use crate::phrase::{self, kubectl, text};
 use crate::plan::{Goal, Plan, RequiredReads, Run};
 
 /// How long a read may delay an error. After that, the journal alone decides its first line.
@@ -132,6 +133,52 @@ impl Change<'_> {
         }
     }
 
+    /// An upper bound of the pause that a finished undo has ended, from its start in the reverted
+    /// run. The last step of an undo does not wait for readiness or for synchronous replicas, so
+    /// the members show the end.
+    pub(super) async fn measure_undone_pause(&self, undo: &Plan) -> Option<Duration> {
+        let paused = undo.phases.first()?.ends_pause.as_ref()?;
+        let since = paused.since?;
+        if !paused.writes {
+            return None;
+        }
+
+        let deadline = Instant::now() + PROBE_PERIOD;
+        loop {
+            let writes = match self.read_for_writes(undo).await {
+                Some(snapshot) => measure_writes(undo, paused.primary.as_ref(), &snapshot),
+                None => Writes::Unknown,
+            };
+            let elapsed = (self.context.now)().duration_since(since);
+            if writes == Writes::Work {
+                return Duration::try_from(elapsed).ok();
+            }
+            if writes == Writes::Unknown || Instant::now() >= deadline {
+                let set = &undo.workload;
+                self.context.ui.warn(&text!(
+                    "writes were paused {} ago, and are not known to work yet: see {}",
+                    phrase::duration(elapsed.as_secs()),
+                    kubectl("stateful status {} -n {}", &[&set.name, &set.namespace])
+                ));
+                return None;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Reads the snapshot for [`measure_writes`]; `None` if that fails or takes too long.
+    async fn read_for_writes(&self, plan: &Plan) -> Option<Snapshot> {
+        let target = LiveCluster::new(self.cluster, plan, self.context.now);
+        let reads = RequiredReads {
+            everything: true,
+            ..RequiredReads::default()
+        };
+        timeout(READ_TIMEOUT, Box::pin(target.observe(reads)))
+            .await
+            .ok()?
+            .ok()
+    }
+
     /// Begins a failure with the outage of a run, unless the members show that writes work.
     pub(super) async fn with_outage_of(
         &self,
@@ -146,13 +193,7 @@ impl Change<'_> {
             return failure;
         }
 
-        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
-        let reads = RequiredReads {
-            everything: true,
-            ..RequiredReads::default()
-        };
-        let observed = timeout(READ_TIMEOUT, Box::pin(target.observe(reads))).await;
-        let snapshot = observed.ok().and_then(Result::ok);
+        let snapshot = self.read_for_writes(&run.plan).await;
         let mut failure = with_outage(failure, run, stored.location, snapshot.as_ref());
         if let Some(outage) = &mut failure.outage
             && Box::pin(journals.lock_conflict(stored)).await.is_some()
@@ -177,7 +218,7 @@ pub(super) fn with_outage(
         return failure;
     };
     let measured = match snapshot {
-        Some(snapshot) => measure_writes(&run.plan, &pause, snapshot),
+        Some(snapshot) => measure_writes(&run.plan, pause.primary.as_ref(), snapshot),
         None => Writes::Unknown,
     };
     let writes = if measured == Writes::Unknown && run.proves_writes_down() {
@@ -190,6 +231,16 @@ pub(super) fn with_outage(
     };
 
     let workload = &run.plan.workload;
+    let command = Command::plugin(&workload.namespace, Request::EndPause(pause.clone()));
+    if let Some(node) = &pause.lost_node {
+        failure.outage = Some(text!(
+            "{alarm}: if node/{node} does not return, run {}, which discards any writes since the \
+             exchange",
+            command.line()
+        ));
+        return failure;
+    }
+
     let hints = [
         (WayOut::Resume, resume_hint(workload, location)),
         (WayOut::Undo, undo_hint(workload, location)),
@@ -200,12 +251,11 @@ pub(super) fn with_outage(
             failure.hints.retain(|hint| *hint != replaced);
         }
     }
-    let command = Command::plugin(&workload.namespace, Request::EndPause(pause));
     failure.outage = Some(text!("{alarm} until you run {}", command.line()));
     failure
 }
 
-fn measure_writes(plan: &Plan, pause: &WritePause, snapshot: &Snapshot) -> Writes {
+fn measure_writes(plan: &Plan, primary: Option<&PodName>, snapshot: &Snapshot) -> Writes {
     let Some(set) = snapshot
         .workloads
         .iter()
@@ -217,5 +267,5 @@ fn measure_writes(plan: &Plan, pause: &WritePause, snapshot: &Snapshot) -> Write
         max_lag_bytes: plan.max_lag_bytes,
         engine: Some(plan.engine.clone()),
     };
-    Analysis::new(snapshot, &criteria).writes(&snapshot.database_of(set), pause)
+    Analysis::new(snapshot, &criteria).writes(&snapshot.database_of(set), primary)
 }

@@ -18,7 +18,7 @@ use crate::plan::{
     VolumeChoice, WorkloadRef,
 };
 use crate::planner;
-use crate::view::{Screen, plan};
+use crate::view::{Screen, foreign, plan};
 
 /// Names a member that accepts writes, or may, instead of the given primary.
 type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
@@ -43,10 +43,11 @@ impl Change<'_> {
         plan.accepted.extend(scope.map_err(|failure| {
             with_last_resort(failure, run, &journals.workload, journals.location)
         })?);
+        self.add_confirmations(&mut plan, &footprint.steps, overrides)?;
 
         // An undo that is out of scope is never sent, and so need not keep writes down by refusing
         // the remaining steps.
-        let undo_scope = self.check_scope(&run.plan, &footprint.undo(), run).await?;
+        let undo_scope = self.check_automatic_undo(run).await?;
         let undo_obstacle = overrides.remaining(undo_scope).pop();
         if let Some(obstacle) = &undo_obstacle {
             plan.notes.push(text!(
@@ -73,14 +74,16 @@ impl Change<'_> {
             .add_to(&mut plan);
 
         let draw = |screen: &Screen| {
-            self.stored_plan(&plan, &footprint, run, screen) + "\n" + &plan::progress(run, screen)
+            if run.is_foreign() {
+                return foreign::run(&plan, run, self.args.detail(), screen);
+            }
+            plan::plan(&plan, self.args.detail(), screen) + "\n" + &plan::progress(run, screen)
         };
         if self.args.is_dry_run() {
             return self.print_dry_run(&run.plan, draw);
         }
 
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
-            .await?;
+        self.ensure_can_take(run, journals).await?;
         if run.is_expired() {
             return Err(Failure::refused(OUTDATED_DATA_LOSS)
                 .hint(undo_hint(&journals.workload, journals.location)));
@@ -118,13 +121,7 @@ impl Change<'_> {
                 sequence.noun()
             ));
         }
-        let consent = self.consent(&run.plan, "continue the run")?;
-        let place = self.place([&run.plan.workload.namespace]);
-        self.confirm_words(
-            consent,
-            &place,
-            deletion_confirmations(run.sendable_steps()),
-        )?;
+        let consent = self.confirm_resume(&plan, run)?;
 
         // The roles may have changed while the prompt was open.
         if matches!(consent, Consent::Prompt) {
@@ -140,6 +137,22 @@ impl Change<'_> {
             .await
             .map_err(|error| journal_failure(&error))?;
         Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await
+    }
+
+    fn confirm_resume(&self, plan: &Plan, run: &Run) -> Result<Consent, Failure> {
+        let question = "continue the run";
+        if run.is_foreign() {
+            return self.confirm_foreign(plan, question);
+        }
+
+        let consent = self.consent(plan, question)?;
+        let place = self.place([&plan.workload.namespace]);
+        self.confirm_words(
+            consent,
+            &place,
+            deletion_confirmations(run.sendable_steps()),
+        )?;
+        Ok(consent)
     }
 
     /// Plans and runs the undo of a run.
@@ -159,8 +172,7 @@ impl Change<'_> {
             ..self.plan_undo(run).await?
         };
         undo.confirmations.extend(old_volume_confirmation(&undo));
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
-            .await?;
+        self.ensure_can_take(run, journals).await?;
 
         let check = async |undo: &Plan, overrides: &Overrides| {
             let scope = self.check_scope(undo, &undo.footprint().steps, run).await?;
@@ -189,19 +201,30 @@ impl Change<'_> {
             }
         };
         undo.accepted = check(&undo, overrides).await?;
+        let checked = undo.clone();
+        self.add_confirmations(&mut undo, &checked.footprint().steps, overrides)?;
 
         let clearance =
             Box::pin(self.preflight(&[Remaining::of_undo(&undo, run)], overrides, journals))
                 .await?;
         clearance.add_to(&mut undo);
 
-        let draw = |screen: &Screen| self.stored_plan(&undo, &undo.footprint(), run, screen);
+        let draw = |screen: &Screen| {
+            if run.is_foreign() {
+                return foreign::undo(&undo, self.args.detail(), screen);
+            }
+            plan::plan(&undo, self.args.detail(), screen)
+        };
         if self.args.is_dry_run() {
             return self.print_dry_run(&undo, draw);
         }
 
         let consent = if undo.phases.is_empty() {
             Consent::Earlier
+        } else if run.is_foreign() {
+            let ui = &self.context.ui;
+            ui.print_stderr(&draw(&ui.stderr_screen()));
+            self.confirm_foreign(&undo, "undo the run")?
         } else {
             self.confirm_plan(&undo, draw)?
         };
@@ -437,12 +460,11 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
+        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
         if run.is_foreign() {
             super::warn_foreign(ui, run);
         }
-        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id))
-            .await?;
+        self.ensure_can_take(run, journals).await?;
         self.require_bound_claims(run, journals).await?;
         if !self.applies_changes() {
             return Ok(());
@@ -503,7 +525,7 @@ impl Change<'_> {
         // A candidate that cannot get its volumes must not block all later changes of a working
         // primary.
         let has_failed = matches!(run.status(), RunStatus::Stopped { .. });
-        let is_only_candidate_left = has_failed && run.has_resumed_writes();
+        let is_only_candidate_left = has_failed && run.has_ended_downtime();
         if (is_replacing || run.is_half_exchanged()) && !is_only_candidate_left {
             let failure = Failure::refused(
                 "the volumes are half exchanged, and no other command could bind them",

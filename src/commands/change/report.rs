@@ -29,7 +29,7 @@ pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
 /// A little more than the default period of a probe.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/configure-liveness-readiness-startup-probes/>
-const PROBE_PERIOD: Duration = Duration::from_secs(12);
+pub(super) const PROBE_PERIOD: Duration = Duration::from_secs(12);
 
 /// What the last line about a wait has said. Without a terminal, only a change gets a new line.
 #[derive(Clone, PartialEq, Eq)]
@@ -113,8 +113,16 @@ impl Change<'_> {
             }
             Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
             Event::Waiting {
-                progress: measured, ..
+                why,
+                progress: measured,
+                ..
             } if self.context.ui.shows_progress() => {
+                // A command must be complete, so it also gets a line that stays.
+                let state = Some(Reported::Reason(why.clone()));
+                if why.has_command() && last_reported.replace(state.clone()) != state {
+                    self.context.ui.status(&line);
+                }
+
                 // The terminal cuts off the end of the line, which has this advice.
                 if let Some(error) = self.cluster.passing_error()
                     && error.needs_login()
@@ -149,8 +157,13 @@ impl Change<'_> {
 
     pub(super) async fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
+        let pause = if let Goal::Undo { .. } = plan.goal {
+            Box::pin(self.measure_undone_pause(plan)).await
+        } else {
+            write_pause_duration(run)
+        };
         if self.args.data_format().is_some() {
-            self.context.print_run(plan, write_pause_duration(run));
+            self.context.print_run(plan, pause);
             return Ok(());
         }
 
@@ -169,7 +182,7 @@ impl Change<'_> {
             format!(
                 "{}{}\n",
                 namespace_prefix(plan),
-                restart::result(run, write_pause_duration(run))
+                restart::result(run, pause)
             )
         } else {
             format!(
@@ -177,7 +190,7 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                outage_clause(run)
+                outage_clause(plan, pause)
             )
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
@@ -351,17 +364,16 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text)
 
 /// The outage of a run for its result: "; writes paused for at most 0.4 s". Empty if none was
 /// measured.
-fn outage_clause(run: &Run) -> String {
-    let Some(pause) = write_pause_duration(run) else {
+fn outage_clause(plan: &Plan, pause: Option<Duration>) -> String {
+    let Some(pause) = pause else {
         return String::new();
     };
-    let outage = if let Goal::Migrate { pod, .. } = &run.plan.goal {
+    let outage = if let Goal::Migrate { pod, .. } = &plan.goal {
         format!("{pod} was down")
     } else {
         "writes paused".to_owned()
     };
-    let tenths = pause.as_millis().div_ceil(100);
-    format!("; {outage} for at most {}.{} s", tenths / 10, tenths % 10)
+    format!("; {outage} for {}", phrase::at_most(pause))
 }
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.

@@ -1,15 +1,18 @@
 //! Precautions for a run that this machine did not record: another user may have written its
 //! journal (docs/security.md).
 
-use super::Change;
+use itertools::Itertools;
+
+use super::{Change, accept};
 use crate::cluster::ClusterError;
 use crate::execute::effects::nodes;
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::Failure;
-use crate::model::{Objection, Rule};
-use crate::plan::{Effect, Footprint, Plan, Run, Touch, touches};
+use crate::model::{Objection, Overrides, Rule};
+use crate::phrase::{kubectl, text};
+use crate::plan::{Consent, Effect, NodeUse, Plan, Run, Touch, touches};
 use crate::ui::Ui;
-use crate::view::{Screen, plan};
+use crate::view::foreign;
 use crate::{phrase, planner};
 
 impl Change<'_> {
@@ -43,18 +46,8 @@ impl Change<'_> {
         }
 
         let touched = touches(effects);
-        let mut objections = Vec::new();
         let unproven = Box::pin(nodes::unproven(self.cluster, plan, &touched)).await?;
-        if !unproven.is_empty() {
-            let reason = format!(
-                "run {} was not recorded on this machine, and the cluster does not relate {} to \
-                 statefulset/{}",
-                run.plan.id,
-                phrase::list(&unproven),
-                plan.workload.name
-            );
-            objections.push(Rule::JournalNode.permanent(reason));
-        }
+        let mut objections = Vec::from_iter(node_objection(run, &unproven));
         objections.extend(self.check_objects(plan, &touched, run).await?);
         Ok(objections)
     }
@@ -103,26 +96,112 @@ impl Change<'_> {
         Ok(Some(objection))
     }
 
-    /// Formats a plan that comes from the journal of `run`.
-    pub(super) fn stored_plan(
-        &self,
-        plan: &Plan,
-        footprint: &Footprint<'_>,
-        run: &Run,
-        screen: &Screen,
-    ) -> String {
+    /// Returns why a resumed run must not be undone without another question.
+    pub(super) async fn check_automatic_undo(&self, run: &Run) -> Result<Vec<Objection>, Failure> {
+        let effects = run.footprint().undo();
+        let mut objections = self.check_scope(&run.plan, &effects, run).await?;
         if !run.is_foreign() {
-            return plan::plan(plan, self.args.detail(), screen);
+            return Ok(objections);
         }
-        warn_foreign(&self.context.ui, run);
-        plan::plan(plan, plan::Detail::Checks, screen) + &plan::footprint(plan, footprint, screen)
+
+        for effect in effects {
+            if effect.power_off_confirmation().is_some() || effect.deletion_confirmation().is_some()
+            {
+                let reason = format!("its undo would {effect}, which needs a confirmation");
+                objections.push(Rule::Irreversible.permanent(reason));
+            }
+        }
+        Ok(objections)
+    }
+
+    /// Gives a foreign plan the confirmations that these effects need. With `--yes`, only this
+    /// command line can confirm that a node is off, not an override in the journal.
+    pub(super) fn add_confirmations(
+        &self,
+        plan: &mut Plan,
+        effects: &[&Effect],
+        overrides: &Overrides,
+    ) -> Result<(), Failure> {
+        if !plan.is_foreign() {
+            return Ok(());
+        }
+
+        let deletions = effects
+            .iter()
+            .copied()
+            .filter_map(Effect::deletion_confirmation);
+        plan.confirmations.extend(deletions);
+
+        let taints = effects
+            .iter()
+            .copied()
+            .filter_map(Effect::power_off_confirmation);
+        for confirmation in taints.unique_by(|taint| taint.word.clone()) {
+            if self.args.skips_confirmation() {
+                let reason = format!(
+                    "a run that was not recorded on this machine taints node/{} as out-of-service, \
+                     which force-deletes the pods of all namespaces there",
+                    confirmation.word
+                );
+                let objection = Rule::NodeOff
+                    .unknown(reason)
+                    .fix("if that node is powered off");
+                plan.accepted.extend(accept(overrides, [objection])?);
+            }
+            plan.confirmations.push(confirmation);
+        }
+        Ok(())
+    }
+
+    /// Asks one question for a foreign plan. The answer must have the words of all confirmations,
+    /// so that a harmless one cannot stand in for another.
+    pub(super) fn confirm_foreign(&self, plan: &Plan, question: &str) -> Result<Consent, Failure> {
+        if plan.confirmations.is_empty() || self.args.yes || !self.context.ui.can_ask() {
+            return self.consent(plan, question);
+        }
+
+        let words = plan
+            .confirmations
+            .iter()
+            .map(|confirmation| &confirmation.word)
+            .join(" ");
+        let place = self.place([&plan.workload.namespace]);
+        self.require_word(&format!("type {words} to confirm this {place}"), &words)?;
+        Ok(Consent::Prompt)
     }
 }
 
-pub(in crate::commands) fn warn_foreign(ui: &Ui, run: &Run) {
-    ui.warn(&format!(
-        "run {} was not recorded on this machine, or follows from such a run. Other users may be \
-         able to write its journal: check the steps, not the headline",
-        run.plan.id
+/// The objection to the uses of nodes for which a foreign run has no proof.
+fn node_objection(run: &Run, unproven: &[Touch<'_>]) -> Option<Objection> {
+    if unproven.is_empty() {
+        return None;
+    }
+
+    let describe = |touch: &Touch<'_>| {
+        if let Touch::Node(_, NodeUse::Uncordon | NodeUse::Return) = touch {
+            format!("the cordon of {touch}")
+        } else {
+            touch.to_string()
+        }
+    };
+    let names: Vec<String> = unproven.iter().map(describe).unique().collect();
+    let objection = Rule::JournalNode.permanent(format!(
+        "run {} was not recorded on this machine, and the cluster does not relate {} to \
+         statefulset/{}",
+        run.plan.id,
+        phrase::list(&names),
+        run.plan.workload.name
     ));
+
+    if let [Touch::Node(node, NodeUse::Uncordon | NodeUse::Return)] = unproven {
+        return Some(objection.fix(text!(
+            "only if you know that its maintenance has ended, first run {}",
+            kubectl("uncordon {}", &[node])
+        )));
+    }
+    Some(objection)
+}
+
+pub(in crate::commands) fn warn_foreign(ui: &Ui, run: &Run) {
+    ui.warn(&foreign::warning(&run.plan.id));
 }

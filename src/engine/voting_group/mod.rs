@@ -14,7 +14,7 @@ use super::removal::{last_pod, other_cluster};
 use super::shortage::{check_quorum, check_remaining_voters};
 use crate::model::{
     Code, CopyState, Finding, Known, Member, Objection, Part, PartCopy, Pod, PodName, Role, Rule,
-    Severity, Topology, Workload,
+    Severity, Topology, Workload, split_ordinal,
 };
 use crate::phrase::{Text, count, list};
 
@@ -230,14 +230,7 @@ impl<'a> VotingGroup<'a> {
                 .iter()
                 .map(|report| report.pod.meta.name.as_str())
         };
-        let set_of = |pod: &str| {
-            Some(
-                pod.rsplit_once('-')
-                    .filter(|(_, end)| end.parse::<u32>().is_ok())?
-                    .0
-                    .to_owned(),
-            )
-        };
+        let set_of = |pod: &str| split_ordinal(pod).map(|(set, _)| set.to_owned());
         let mut names = member
             .hosts
             .iter()

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::engine::answer::{self, common_value, one_line, stdout_of};
+use crate::engine::answer::{self, common_value, identifier, stdout_of};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
@@ -181,7 +181,7 @@ fn voting_group<'a>(probed_pods: &ProbedPods<'a, State>) -> VotingGroup<'a> {
 fn voting_member(state: &State, id: &str, server: &ListedServer) -> VotingMember {
     VotingMember {
         id: id.to_owned(),
-        name: one_line(&server.name),
+        name: identifier(&server.name),
         is_voter: state.voters.iter().any(|voter| voter == id),
         reachable: Known::Value(server.healthy),
         hosts: server.hosts().map(str::to_owned).to_vec(),

@@ -2,7 +2,7 @@
 
 use super::node::Settings;
 use super::topology::{ClusterView, ProbedPods, Product};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::voting_group::leaderless_findings;
 use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{count, few};
@@ -70,7 +70,7 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let message = format!(
         "cluster health of {} is {}",
         workload.database_display(),
-        one_line(&health.status)
+        identifier(&health.status)
     );
     let evidence = format!(
         "{} of {all} unassigned, {} initializing{lost}",
@@ -135,13 +135,13 @@ fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Fi
                 continue;
             };
             let restriction = if key.starts_with(EXCLUDE) {
-                format!("excludes {} from shard allocation", one_line(value))
+                format!("excludes {} from shard allocation", identifier(value))
             } else if key == ENABLE && value != "all" {
-                format!("restricts shard allocation to {}", one_line(value))
+                format!("restricts shard allocation to {}", identifier(value))
             } else {
                 continue;
             };
-            let predicate = format!("{restriction} ({kind} {})", one_line(key));
+            let predicate = format!("{restriction} ({kind} {})", identifier(key));
             let why = "expected during maintenance; if forgotten, nodes stay empty and missing \
                        copies are not rebuilt";
             found.push(

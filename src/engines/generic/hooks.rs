@@ -7,6 +7,7 @@
 use crate::engine::operation::Parameter::{OneOf, Word};
 use crate::engine::operation::operations;
 use crate::model::Workload;
+use crate::phrase::mask;
 use crate::plan::Operation;
 
 /// Prints the role of its member: `primary`, `replica` or `peer`.
@@ -77,6 +78,14 @@ pub(super) fn command(
             "annotation {annotation} is not a JSON array of strings"
         )),
     })
+}
+
+/// A command as plans show it and journals store it: complete, but without passwords, and without
+/// the backticks that mark the commands of this program.
+pub(super) fn display(argv: &[String]) -> String {
+    // Escapes would hide a password within a script; one that is an argument needs the whole list.
+    let arguments: Vec<String> = argv.iter().map(|argument| mask(argument)).collect();
+    mask(&format!("{arguments:?}")).replace('\x60', "\\x60")
 }
 
 /// Whether the StatefulSet has hooks that return the state of its members.

@@ -210,8 +210,9 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     {
         Some((argv, server)) => {
             let description = format!(
-                "run hook-undo-removal for {name} in {}: {argv:?}",
-                server.pod.name
+                "run hook-undo-removal for {name} in {}: {}",
+                server.pod.name,
+                hooks::display(&argv)
             );
             let operation = hooks::HOOK.with(&[hooks::UNDO_REMOVAL, name]);
             Undo::by(
@@ -228,7 +229,10 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
         },
     };
     let drain = before.and_then(Result::ok).zip(own).map(|(argv, server)| {
-        let description = format!("run hook-before-removal in {name}: {argv:?}");
+        let description = format!(
+            "run hook-before-removal in {name}: {}",
+            hooks::display(&argv)
+        );
         let operation = hooks::HOOK.with(&[hooks::BEFORE_REMOVAL, name]);
         let effect = server.command(description, operation);
         step(request, effect, undo)
@@ -237,8 +241,10 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
         .and_then(Result::ok)
         .zip(request.any_remaining_server())
         .map(|(argv, server)| {
-            let description =
-                format!("wait until hook-removed confirms the removal of {name}: {argv:?}");
+            let description = format!(
+                "wait until hook-removed confirms the removal of {name}: {}",
+                hooks::display(&argv)
+            );
             let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
             let undo = Undo::NotNeeded {
                 why: "waiting changes nothing".to_owned(),

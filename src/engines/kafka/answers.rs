@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier, one_line};
 use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
@@ -51,7 +51,7 @@ pub(super) struct Partition<'a> {
 
 impl Partition<'_> {
     pub(super) fn name(&self) -> String {
-        format!("{}[{}]", one_line(self.topic), self.number)
+        format!("{}[{}]", identifier(self.topic), self.number)
     }
 
     /// Whether it accepts writes with `acks=all`.

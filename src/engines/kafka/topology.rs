@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::answers::{Partition, ProbedPod, ProbedPods, Server, Voter, read_pods, running_brokers};
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
@@ -145,7 +145,7 @@ fn leftover_throttle(workload: &Workload, partitions: &[Partition<'_>]) -> Optio
     let topics: BTreeSet<String> = partitions
         .iter()
         .filter(|one| one.is_throttled)
-        .map(|one| one_line(one.topic))
+        .map(|one| identifier(one.topic))
         .collect();
     (!topics.is_empty() && !partitions.iter().any(|one| one.is_reassigning)).then(|| {
         let subject = workload.database_subject();

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::engine::addition::{separate_cluster, unlisted_member};
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier, one_line};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::script::{console_argv, single_probe};
@@ -324,7 +324,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             .members
             .iter()
             .filter(|one| !one.is_up() && !has_pod(one));
-        without_pod.map(|one| one_line(&one.name)).collect()
+        without_pod.map(|one| identifier(&one.name)).collect()
     };
     let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
         let why = Known::Unknown(parts(pod, answer, primary, &unresponsive).err()?);
@@ -370,7 +370,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         cluster: status.map(|status| {
             format!(
                 "replica set {}, {}",
-                one_line(&status.set),
+                identifier(&status.set),
                 count(status.members.len(), "member")
             )
         }),
@@ -574,7 +574,7 @@ fn parts(
         "with write concern majority",
     );
     let writers = (copies.len() < voting)
-        .then(|| Part::data("replica set", one_line(&status.set), needs, copies));
+        .then(|| Part::data("replica set", identifier(&status.set), needs, copies));
     Ok(std::iter::once(Part::voters("voter", voters().map(vote)))
         .chain(writers)
         .collect())

@@ -94,7 +94,7 @@ pub(super) fn transfer(
             format!(
                 "{} has a higher priority ({} against {}), and takes the role within a minute; \
                  `rs.reconfig()` changes priorities",
-                crate::engine::answer::one_line(name),
+                crate::engine::answer::identifier(name),
                 member.priority,
                 new.priority
             )

@@ -6,7 +6,7 @@ use super::findings;
 use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::{GroupRow, Server};
 use super::topology::is_caught_up;
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::voting_group::is_majority;
 use crate::model::{
     Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Subject,
@@ -189,7 +189,7 @@ fn members_without_pod(probed_pods: &ProbedPods<'_>) -> Known<Vec<String>> {
     let unknown = rows
         .iter()
         .filter(|row| !probed_pods.iter().any(|one| row_of(rows, one) == Some(row)));
-    let hosts: BTreeSet<String> = unknown.map(|row| one_line(&row.host)).collect();
+    let hosts: BTreeSet<String> = unknown.map(|row| identifier(&row.host)).collect();
     Known::Value(hosts.into_iter().collect())
 }
 
@@ -213,7 +213,7 @@ pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -
         );
     }
     if let Some(row) = not_online.first() {
-        let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
+        let why = format!("{} is {}", identifier(&row.host), row.state.to_lowercase());
         found.push(Rule::Quorum.transient(why));
     }
     if own.is_some() && !is_majority(online, rows.len() - 1) {
@@ -264,7 +264,7 @@ fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Fi
         let named = probed_pods
             .iter()
             .find(|one| row_of(rows, one) == Some(row));
-        let name = named.map_or_else(|| one_line(&row.host), |one| one.name().to_owned());
+        let name = named.map_or_else(|| identifier(&row.host), |one| one.name().to_owned());
         let (severity, code) = match row.state.as_str() {
             "RECOVERING" => (Severity::Note, Code::MembersChanging),
             _ => (Severity::Warning, Code::MemberDown),

@@ -68,6 +68,7 @@ pub(super) const MYSQL: Engine = Engine {
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
+        required_replicas: promotion::required_replicas,
         measure_data_loss: promotion::measure_data_loss,
         repair: promotion::repair,
         why_primary_stays: promotion::why_primary_stays,

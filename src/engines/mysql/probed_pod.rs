@@ -2,7 +2,7 @@
 
 use super::channel::Channel;
 use super::server::{RegisteredReplica, Server};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::probed;
 use crate::model::{Known, Pod, ProbeOutput};
 
@@ -57,7 +57,7 @@ pub(super) fn member<'s, 'a>(
 pub(super) fn display_name(probed_pods: &ProbedPods<'_>, row: &RegisteredReplica) -> String {
     match (member(probed_pods, row), row.host.as_deref()) {
         (Some(member), _) => member.name().to_owned(),
-        (None, Some(host)) => format!("server {} ({})", row.id, one_line(host)),
+        (None, Some(host)) => format!("server {} ({})", row.id, identifier(host)),
         (None, None) => format!("server {}", row.id),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{REMOVED, one_line, unique_by_name};
+use crate::engine::answer::{REMOVED, identifier, unique_by_name};
 
 /// Column header of the line that has the name of the next table.
 const TABLE_MARKER: &str = "kubectl_stateful";
@@ -129,7 +129,7 @@ pub(super) fn cell<'r>(row: &'r Row, names: &[&str]) -> Option<&'r str> {
 pub(super) fn filters(row: &Row, prefix: &str) -> Vec<String> {
     let names = row.keys().filter(|name| name.starts_with(prefix));
     names
-        .filter_map(|name| Some(format!("{name}={}", one_line(cell(row, &[name])?))))
+        .filter_map(|name| Some(format!("{name}={}", identifier(cell(row, &[name])?))))
         .collect()
 }
 

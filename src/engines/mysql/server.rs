@@ -149,8 +149,8 @@ impl Server {
                 .flatten()
                 .flat_map(|row| filters(row, "Binlog_"))
                 .collect(),
-            events: option("events").map(|events| answer::one_line(&events)),
-            privileged_users: option("privileged_users").map(|users| answer::one_line(&users)),
+            events: option("events").map(|events| identifiers(&events)),
+            privileged_users: option("privileged_users").map(|users| identifiers(&users)),
             home: option("home"),
             variables,
         })
@@ -327,6 +327,15 @@ fn is_off(value: &str) -> Option<bool> {
         "" => None,
         _ => Some(false),
     }
+}
+
+/// A list of names from `GROUP_CONCAT`.
+fn identifiers(list: &str) -> String {
+    let names: Vec<String> = answer::one_line(list)
+        .split(", ")
+        .map(answer::identifier)
+        .collect();
+    names.join(", ")
 }
 
 fn registered(row: &Row) -> Option<RegisteredReplica> {

@@ -426,6 +426,33 @@ fn a_registered_replica_without_a_pod_is_listed_only_when_all_members_respond() 
 }
 
 #[test]
+fn a_registration_under_the_name_of_a_member_changes_no_role() {
+    // The primary has no pod. db-1 lists db-2, whose own channel leads to the primary.
+    let replicas = ["db-1", "db-2"].map(pod).to_vec();
+    let outputs = [answer(MY, "chained", "db-1"), answer(MY, "healthy", "db-2")];
+    let forged = read(&MYSQL, &replicas, &outputs);
+    assert_eq!(forged.members[0].role, Known::Value(Role::Replica));
+    assert_eq!(forged.members[0].followers, Some(Vec::new()));
+
+    let outputs = [answer(MY, "chained", "db-1"), answer(MY, "chained", "db-2")];
+    let genuine = read(&MYSQL, &replicas, &outputs);
+    assert_eq!(genuine.members[0].role, Known::Value(Role::StandbyLeader));
+}
+
+#[test]
+fn a_report_host_with_blanks_is_quoted() {
+    let text = recorded("mysql/9.7.4/healthy-db-0.txt").replace("db-2.db", "so delete it");
+    let outputs = [
+        probe_stdout("db-0", server::ID, &text),
+        answer(MY, "healthy", "db-1"),
+    ];
+    assert_eq!(
+        without_pod(&read(&MYSQL, &pods()[..2], &outputs)),
+        Some(vec!["server 102 (\"so delete it\")"])
+    );
+}
+
+#[test]
 fn servers_with_the_same_server_id_are_found() {
     let duplicate =
         recorded("mysql/9.7.4/healthy-db-2.txt").replace("server_id\t102", "server_id\t101");

@@ -9,7 +9,7 @@ use super::probed_pod::{
 };
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::model::{Authority, Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
 /// The primary and its server, or the reason why there is none to compare with.
@@ -61,7 +61,7 @@ fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
         let channel = main_channel(probed_pods, probed.server()?)?;
         source(probed_pods, channel)
             .is_none()
-            .then(|| (channel.is_receiving(), one_line(&channel.host)))
+            .then(|| (channel.is_receiving(), identifier(&channel.host)))
     };
     let sources: Vec<(bool, String)> = probed_pods.iter().map(outside).collect::<Option<_>>()?;
     sources
@@ -87,7 +87,8 @@ pub(super) fn role(probed_pods: &ProbedPods<'_>, server: &Server) -> Role {
     let has_replicas = server
         .registered
         .iter()
-        .any(|row| registered_member(probed_pods, row).is_some());
+        .filter_map(|row| registered_member(probed_pods, row)?.server())
+        .any(|replica| replicates_from(probed_pods, replica, server));
     if outside && all_known && has_replicas {
         Role::StandbyLeader
     } else {
@@ -127,7 +128,7 @@ fn member(
             .filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
         data_directory: server.variable("datadir").map(str::to_owned),
-        followers: Some(followers(probed_pods, probed, server)),
+        followers: Some(followers(probed_pods, server)),
         ..Member::unknown(probed.pod.name(), "")
     };
     if let Some(channel) = main_channel(probed_pods, server) {
@@ -150,15 +151,21 @@ fn member(
     member
 }
 
-/// Names the replicas of a server. A replica that has switched to another source stays registered
-/// with the old one for a while, so its own channels decide.
-fn followers(probed_pods: &ProbedPods<'_>, probed: &ProbedPod<'_>, server: &Server) -> Vec<String> {
+/// Whether the channels of a member confirm that it is a replica of `server`. Its registration
+/// there proves nothing: any replica can report the `server_id` and the host of another one, and
+/// one that has switched to another source stays registered for a while.
+fn replicates_from(probed_pods: &ProbedPods<'_>, replica: &Server, server: &Server) -> bool {
+    replica
+        .channels
+        .iter()
+        .any(|channel| source(probed_pods, channel).and_then(ProbedPod::server) == Some(server))
+}
+
+/// Names the replicas of a server.
+fn followers(probed_pods: &ProbedPods<'_>, server: &Server) -> Vec<String> {
     let has_other_source = |row: &&RegisteredReplica| {
         let follower = registered_member(probed_pods, row).and_then(|member| member.server());
-        let from = |channel| {
-            source(probed_pods, channel).is_none_or(|source| source.name() == probed.name())
-        };
-        follower.is_some_and(|follower| !follower.channels.iter().any(from))
+        follower.is_some_and(|follower| !replicates_from(probed_pods, follower, server))
     };
     server
         .registered

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::server::Answer;
 use super::topology::{ProbedPods, read_pods, voting_group};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::Word;
 use crate::engine::operation::operations;
@@ -115,7 +115,7 @@ fn too_few_servers(probed_pods: &ProbedPods<'_>, remaining: usize) -> Option<Obj
     });
     let mut over_replicated: Vec<String> = all
         .filter(|one| one.replica_count() > remaining)
-        .map(|one| one_line(&one.name))
+        .map(|one| identifier(&one.name))
         .collect();
     over_replicated.sort_unstable();
     over_replicated.dedup();

@@ -1,7 +1,7 @@
 //! Combines the output of all servers.
 
 use super::server::{Answer, Group, Replica, Stream};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::probed;
 use crate::engine::unserved::data_without_writes;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
@@ -76,7 +76,7 @@ pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> 
         pod: probed.pod,
         id: probed
             .server()
-            .map(|answer| id(&one_line(&answer.server.name))),
+            .map(|answer| id(&identifier(&answer.server.name))),
         role: probed.role(),
     };
     VotingGroup {
@@ -88,9 +88,9 @@ pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> 
 
 fn voting_members(leader: &str, group: &Group) -> Vec<VotingMember> {
     let voter = |name: &str, id: &str, is_up: bool| {
-        let name = one_line(name);
+        let name = identifier(name);
         VotingMember {
-            id: one_line(id),
+            id: identifier(id),
             is_voter: true,
             reachable: Known::Value(is_up),
             hosts: vec![name.clone()],
@@ -125,7 +125,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         .flat_map(|answer| answer.streams.iter().flatten());
     topology.findings.extend(data_without_writes(
         workload,
-        streams.map(|one| (one_line(&one.name), one.has_leader())),
+        streams.map(|one| (identifier(&one.name), one.has_leader())),
     ));
     topology
 }
@@ -133,7 +133,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 /// Adds sessions and streams to what [`VotingGroup`] knows of a member.
 fn add_details(member: &mut Member, answer: &Answer) {
     let unclassified = answer.server.connections;
-    member.name = Some(one_line(&answer.server.name)).filter(|name| *name != member.pod.0);
+    member.name = Some(identifier(&answer.server.name)).filter(|name| *name != member.pod.0);
     member.sessions = Known::Value(Sessions {
         unclassified,
         ..Sessions::default()
@@ -163,7 +163,7 @@ fn add_streams(topology: &mut Topology, probed_pods: &ProbedPods<'_>) {
         }
         let (mut lagging, mut unknown) = (Vec::new(), Vec::new());
         for stream in answer.streams.iter().flatten() {
-            let (name, replicas) = (one_line(&stream.name), stream.replica_count());
+            let (name, replicas) = (identifier(&stream.name), stream.replica_count());
             if replicas > 1 {
                 match count_current_replicas(stream, &all) {
                     Some(current) if current < replicas => lagging.push(name.clone()),

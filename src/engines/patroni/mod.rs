@@ -18,7 +18,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use super::postgres::ProbedPods;
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{
@@ -214,11 +214,11 @@ fn members_without_pod(
             .any(|probed| is_listed_as(probed, listed))
     });
     let standbys = topology.members_without_pod.value().into_iter().flatten();
-    let names: BTreeSet<&String> = without_pod
-        .map(|listed| &listed.name)
-        .chain(standbys)
+    let names: BTreeSet<String> = without_pod
+        .map(|listed| identifier(&listed.name))
+        .chain(standbys.cloned())
         .collect();
-    Known::Value(names.into_iter().cloned().collect())
+    Known::Value(names.into_iter().collect())
 }
 
 /// Lists the findings that are specific to Patroni.
@@ -286,7 +286,7 @@ fn no_leader(
     }
     let best = format!(
         "the most advanced replica, {}, is {} behind the last leader",
-        one_line(name),
+        identifier(name),
         crate::phrase::bytes(lag)
     );
     let why =
@@ -338,7 +338,7 @@ fn unlisted_member(
             &pod,
             format!(
                 "runs, but Patroni does not list its member {}",
-                one_line(name)
+                identifier(name)
             ),
         )
         .why("Patroni does not consider it for a failover"),

@@ -2,7 +2,7 @@
 
 use super::server::{Lsn, Server};
 use super::topology::ProbedPods;
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::model::{
     Code, Command, Finding, Known, Member, Pod, PodName, Remedy, Request, Severity, Subject,
     Topology, Workload,
@@ -58,7 +58,7 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &ProbedPods<'_>) -
         };
         let predicate = format!(
             "needs replication slot {}, which does not exist on {primary}",
-            one_line(slot)
+            identifier(slot)
         );
         let why = "it cannot stream without the slot, and must be re-cloned once the primary has \
                    removed the WAL that it needs";
@@ -206,7 +206,7 @@ fn archiving_fails(pod: &Pod, server: &Server) -> Option<Finding> {
     let file = archiver
         .last_failed_wal
         .as_deref()
-        .map(one_line)
+        .map(identifier)
         .unwrap_or_default();
     let failures = archiver
         .failed_count

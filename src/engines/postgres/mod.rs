@@ -58,6 +58,7 @@ pub(super) const ENGINE: Engine = Engine {
     conditions: &[judge::<RemovalCheck>, judge::<PromotionCheck>],
     resync: Resync::Verified(addition::rebuild),
     promoter: Some(Promoter {
+        required_replicas: promotion::required_replicas,
         measure_data_loss,
         repair: promotion::repair,
         manager: promotion::repmgr::MANAGER,

@@ -53,7 +53,8 @@ SELECT jsonb_build_object(
     'has_recovery_target', nullif(current_setting('kubectl_stateful.recovery_target', true), '')::boolean,
     'replay_age_ms', CASE WHEN me.in_recovery THEN
         (extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000)::bigint END,
-    'wal_receiver', (SELECT to_jsonb(receiver) - 'conninfo' FROM pg_stat_wal_receiver AS receiver),
+    'wal_receiver', (SELECT to_jsonb(receiver) - 'conninfo' || jsonb_build_object('depends_on_host_name',
+        conninfo ~ 'sslmode=verify-full' OR conninfo !~ '(^| )password=') FROM pg_stat_wal_receiver AS receiver),
     'standbys', (SELECT coalesce(jsonb_agg(to_jsonb(standby) ORDER BY pid), '[]') FROM pg_stat_replication AS standby),
     'slots', (SELECT coalesce(jsonb_agg(to_jsonb(slot) || jsonb_build_object('retained_bytes', pg_wal_lsn_diff(
         CASE WHEN me.in_recovery THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())

@@ -121,6 +121,8 @@ pub(super) struct Receiver {
     pub(super) slot_name: Option<String>,
     /// The upstream's host name or address, as in `primary_conninfo`.
     pub(super) sender_host: Option<String>,
+    /// Whether its login may need that form of the name: for a certificate, or a password file.
+    pub(super) depends_on_host_name: Option<bool>,
 }
 
 /// A row of `pg_stat_replication`; users without `pg_monitor` see only its `pid`, user and
@@ -369,7 +371,7 @@ impl Server {
     pub(super) fn permission_error(&self, view: &str) -> String {
         format!(
             "user {} cannot read {view}: it lacks role `pg_monitor`",
-            answer::one_line(&self.user)
+            answer::identifier(&self.user)
         )
     }
 

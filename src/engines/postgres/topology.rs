@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engine::probed;
 use crate::model::{
     Authority, Known, Lag, Member, Objection, Pod, PodName, ProbeOutput, Role, Rule, Slot,
@@ -155,7 +155,7 @@ fn upstream(probed_pods: &ProbedPods<'_>) -> Option<String> {
         let is_source = |(source, server): (&ProbedPod<'_>, &Server)| {
             source.is_host(host) || find_replication_row(server, probed, probed_pods).is_some()
         };
-        (!probed_pods.responding().any(is_source)).then(|| one_line(host))
+        (!probed_pods.responding().any(is_source)).then(|| identifier(host))
     })
 }
 
@@ -393,8 +393,8 @@ fn replication(server: &Server, receiving: &Known<bool>, row: Option<&Standby>) 
     let own = server
         .wal_receiver
         .as_ref()
-        .and_then(|receiver| receiver.status.clone());
-    let on_primary = row.and_then(|row| row.state.clone());
+        .and_then(|receiver| receiver.status.as_deref().map(identifier));
+    let on_primary = row.and_then(|row| row.state.as_deref().map(identifier));
     if *receiving == Known::Value(false) {
         own
     } else {
@@ -508,7 +508,7 @@ fn display_name(row: &Standby) -> String {
     if name.is_empty() || name == DEFAULT_APPLICATION_NAME {
         one_line(&format!("{DEFAULT_APPLICATION_NAME} at {address}"))
     } else {
-        one_line(name)
+        identifier(name)
     }
 }
 

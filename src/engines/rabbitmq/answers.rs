@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
@@ -13,7 +13,6 @@ use crate::engine::voting_group::is_majority;
 use crate::model::{
     Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput,
 };
-use crate::phrase::name_or_quote;
 
 /// ID of the probe for the cluster status.
 pub(super) const STATUS: &str = "rabbitmq";
@@ -77,7 +76,7 @@ impl ClusterView {
     pub(super) fn version(&self, node: &str) -> Option<String> {
         self.versions
             .get(node)
-            .map(|versions| one_line(&versions.rabbitmq_version))
+            .map(|versions| identifier(&versions.rabbitmq_version))
     }
 
     /// Finds the node of a pod, which may not exist any more, by the host part of the node name.
@@ -135,9 +134,9 @@ impl Queue {
     pub(super) fn display_name(&self) -> String {
         let (_, vhost, _, name) = &self.name;
         if vhost == "/" {
-            name_or_quote(one_line(name))
+            identifier(name)
         } else {
-            name_or_quote(one_line(&format!("{vhost}/{name}")))
+            identifier(&format!("{vhost}/{name}"))
         }
     }
 

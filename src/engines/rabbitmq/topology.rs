@@ -2,7 +2,7 @@
 
 use super::answers::{ClusterView, ProbedPod, ProbedPods, Queue, read_pods};
 use crate::engine::addition::separate_cluster;
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
@@ -94,7 +94,7 @@ fn network_partition(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Optio
         .filter_map(|probed| Some(&probed.server()?.1));
     let running = |cluster: &ClusterView| {
         let name = |node: &String| {
-            pod_of(probed_pods, cluster, node).map_or_else(|| one_line(node), |pod| pod.0)
+            pod_of(probed_pods, cluster, node).map_or_else(|| identifier(node), |pod| pod.0)
         };
         cluster
             .nodes()
@@ -171,7 +171,7 @@ fn peer(
             .chain([nodes])
             .collect(),
         objections: objections(own, cluster, queues.as_ref().err()),
-        ..Peer::named(one_line(own))
+        ..Peer::named(identifier(own))
     }
 }
 

@@ -5,7 +5,7 @@ use super::nodes::{Nodes, SLOTS};
 use super::sentinel::Address;
 use super::server::Server;
 use super::topology::{ProbedPod, ProbedPods};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::voting_group::is_majority;
 use crate::model::Request;
 use crate::model::{Call, Code, Command, Finding, Known, Severity, Workload};
@@ -471,7 +471,7 @@ fn changed_addresses(
         ),
     });
     let predicate = format!("lists {} at an old address", count(moved.len(), "node"));
-    let evidence = format!("{} at {}, not {ip}", first.name(), one_line(&old.host));
+    let evidence = format!("{} at {}, not {ip}", first.name(), identifier(&old.host));
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
     let finding = workload_finding(
         Severity::Warning,

@@ -63,6 +63,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
+        required_replicas: promotion::required_replicas,
         repair: promotion::repair,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         shard_primary_of: promotion::shard_primary_of,

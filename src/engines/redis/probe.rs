@@ -1,5 +1,6 @@
 //! The probes of the server and of the sentinel in the same pod.
 
+use super::info::parts;
 use super::recognise;
 use crate::engine::script::probe_argv;
 use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput};
@@ -51,7 +52,9 @@ pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
 /// Whether a sentinel has asked the probe for the password in vain; see `use_sentinel`.
 pub(crate) fn has_withheld_password(output: &ProbeOutput) -> bool {
     match &output.answer {
-        Answer::Ended { stdout, .. } => stdout.contains("\nit gets no password"),
+        Answer::Ended { stdout, .. } => {
+            parts(stdout).is_ok_and(|parts| parts.keys().any(|name| name.starts_with("withheld@")))
+        }
         Answer::Failed(_) => false,
     }
 }

@@ -63,7 +63,12 @@ esac
 if [ "$scope" = with-sentinels ]; then
   for address in $(outside_sentinels "$clients"); do
     (
-      if use_sentinel "$address"; then print_sentinel "@$address"; else printf '== masters@%s\n%s\n' "$address" "$refusal"; fi
+      if use_sentinel "$address"; then
+        print_sentinel "@$address"
+      else
+        case $? in 2) printf '== withheld@%s\n' "$address" ;; esac
+        printf '== masters@%s\n%s\n' "$address" "$refusal"
+      fi
     ) || printf '== masters@%s\nit does not respond\n' "$address"
   done
 fi

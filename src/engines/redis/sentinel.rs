@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::info::parts;
 use super::probe;
 use super::topology::{ProbedPod, ProbedPods};
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier, one_line};
 use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 
 /// A sentinel sends `INFO` to its master every 10 s.
@@ -70,7 +70,7 @@ pub(super) fn read_outside(
     let parts = parts(answer::stdout_of(outputs, pod, probe::ID).ok()?).ok()?;
     let view = |at: &str| {
         let mut all =
-            monitored(&parts, at).map_err(|why| format!("{}: {why}", one_line(&at[1..])))?;
+            monitored(&parts, at).map_err(|why| format!("{}: {why}", identifier(&at[1..])))?;
         // It may monitor other databases as well.
         let is_only = all.len() == 1;
         all.retain(|one| {

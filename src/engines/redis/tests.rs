@@ -221,6 +221,18 @@ fn a_disconnected_replica_has_no_lag_and_writes_may_require_the_other_one() {
 }
 
 #[test]
+fn an_announced_address_makes_no_member_a_cascading_replica() {
+    // redis-2 lists the address of redis-1, which itself replicates from the master.
+    let mut outputs = answers("healthy", &REDIS[..2]);
+    outputs.extend(answers("chained", &["redis-2"]));
+    let topology = read(&ENGINE, &pods("redis"), &outputs);
+    assert_eq!(
+        topology.members[2].followers,
+        Some(vec!["10.102.131.9:6379".to_owned()])
+    );
+}
+
+#[test]
 fn a_replica_with_replicas_of_its_own_is_not_removed() {
     let topology = scene("chained", &REDIS);
     assert_eq!(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::sentinel::{self, MonitoredMaster};
 use super::server::{ConnectedReplica, Server};
 use super::{cluster, findings, objections, recognise};
+use crate::engine::answer::identifier;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::operation::Definition;
 use crate::engine::probed;
@@ -218,7 +219,7 @@ pub(super) fn base_member(
             server
                 .followers
                 .iter()
-                .map(|follower| display_name(follower, probed_pods))
+                .map(|follower| display_name(follower, probed, probed_pods))
                 .collect(),
         ),
         ..Member::unknown(probed.pod.name(), "")
@@ -284,15 +285,31 @@ fn lag(
     )
 }
 
-/// Returns the name of a replica: its pod, or else its address.
-fn display_name(follower: &ConnectedReplica, probed_pods: &ProbedPods<'_>) -> String {
-    let pod = probed_pods
+/// Returns the name of a replica of `source`: its pod, or else its address.
+fn display_name(
+    follower: &ConnectedReplica,
+    source: &ProbedPod<'_>,
+    probed_pods: &ProbedPods<'_>,
+) -> String {
+    match probed_pods
         .iter()
-        .find(|probed| probed.is_host(&follower.host));
-    pod.map_or_else(
-        || crate::engine::answer::one_line(&format!("{}:{}", follower.host, follower.port)),
-        |probed| probed.name().to_owned(),
-    )
+        .find(|probed| probed.is_host(&follower.host))
+    {
+        Some(probed) if may_replicate_from(probed, source) => probed.name().to_owned(),
+        Some(_) | None => identifier(&format!("{}:{}", follower.host, follower.port)),
+    }
+}
+
+/// Any replica can announce the address of a member, so the answer of that member must agree.
+fn may_replicate_from(replica: &ProbedPod<'_>, source: &ProbedPod<'_>) -> bool {
+    let Some(server) = replica.server() else {
+        return true;
+    };
+    // A replica may reach its master through a Service.
+    server
+        .upstream
+        .as_ref()
+        .is_some_and(|upstream| source.is_master() || source.is_host(&upstream.host))
 }
 
 /// Describes a master outside the StatefulSet, and the sentinels.

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
@@ -74,7 +74,7 @@ struct Tables {
 
 /// Name of a table as queries use it.
 fn label(db: &str, table: &str) -> String {
-    one_line(&format!("{db}.{table}"))
+    identifier(&format!("{db}.{table}"))
 }
 
 /// Configured replicas of a table (`table_config`); without shards when no replica is available.
@@ -327,7 +327,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         let server = tables
             .server(probed.name())
             .ok_or("its server name is unknown")?;
-        let version = server.process.version.split(' ').nth(1).map(one_line);
+        let version = server.process.version.split(' ').nth(1).map(identifier);
         let shards = || tables.status.iter().flat_map(Status::shards);
         let primaries = shards()
             .filter(|shard| shard.primary_replicas.contains(&server.name))
@@ -345,7 +345,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             version: Known::or_unknown(version, "no version reported"),
             parts: tables.parts(&server.name, &probed_pods),
             objections: tables.check_available().into_iter().collect(),
-            ..Peer::named(one_line(&server.name))
+            ..Peer::named(identifier(&server.name))
         })
     });
     topology.cluster = probed_pods.servers().next().map(|reported| {

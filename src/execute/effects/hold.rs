@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{StageProgress, poll};
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
-use crate::model::{FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, PodName};
+use crate::model::{FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, PodName, split_ordinal};
 use crate::phrase::{kubectl, text};
 use crate::plan::Plan;
 
@@ -158,13 +158,13 @@ impl Hold<'_> {
 
     /// Whether the controller is certain to replace this pod. It may wait for any lower ordinal.
     pub(super) async fn would_be_recreated(&self, pod: &Stored<Pod>) -> Result<bool, ClusterError> {
-        let Some((name, ordinal)) = pod.name().rsplit_once('-') else {
+        let Some((name, ordinal)) = split_ordinal(pod.name()) else {
             return Ok(false);
         };
         let sets = self
             .cluster
             .namespaced::<StatefulSet>(&self.plan.workload.namespace);
-        Ok(ordinal.parse() == Ok(sets.get(name).await?.first_ordinal()))
+        Ok(ordinal == sets.get(name).await?.first_ordinal().unsigned_abs())
     }
 
     /// Reads the pod of the member.

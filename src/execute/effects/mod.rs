@@ -25,6 +25,7 @@ pub(crate) mod network_policies;
 pub(super) mod next_pod;
 pub(crate) mod nodes;
 pub(crate) mod pod_template;
+mod protection;
 pub(crate) mod recreate;
 pub(super) mod replacement;
 pub(crate) mod resize;
@@ -39,6 +40,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use serde_json::{Map, Value};
 
+pub(super) use crate::cluster::elements;
 use crate::cluster::{Cluster, ClusterError, NamedBy, Ownership};
 use crate::model::{Requirement, Selector};
 use crate::phrase::Text;
@@ -104,11 +106,6 @@ fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
         .iter()
         .filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone())))
         .collect()
-}
-
-/// The elements of a JSON list, which may be missing.
-pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// Removes a field of the object at a JSON pointer, and returns its value.

@@ -13,7 +13,7 @@ use super::hold::is_held_down;
 use super::{elements, ownership, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::execute::preflight::Set;
-use crate::model::{PodName, RELOCATION_TAINT, REVISION_LABEL};
+use crate::model::{PodName, RELOCATION_TAINT, REVISION_LABEL, split_ordinal};
 use crate::plan::Plan;
 
 /// Admission adds the token of the service account as a volume of this name with a random suffix.
@@ -52,8 +52,8 @@ impl<'a> BlockedMember<'a> {
         }
 
         let set = statefulset::read(cluster, planned).await?;
-        let first = set.first_ordinal();
-        if set.is_terminating() || ordinal >= first.saturating_add(set.replicas()) {
+        let first = set.first_ordinal().unsigned_abs();
+        if set.is_terminating() || ordinal >= first.saturating_add(set.replicas().unsigned_abs()) {
             return Ok(None);
         }
         let mut lower_pods = pods.list().await?;
@@ -108,11 +108,6 @@ impl<'a> BlockedMember<'a> {
             .create_pod(manifest)
             .await
     }
-}
-
-fn split_ordinal(pod: &str) -> Option<(&str, i32)> {
-    let (set, ordinal) = pod.rsplit_once('-')?;
-    Some((set, ordinal.parse().ok()?))
 }
 
 /// Whether a new pod differs from an existing one only in its identity.

@@ -1,28 +1,20 @@
 //! Keeps pods off a node: cordons and taints.
 
-use itertools::Itertools;
 use k8s_openapi::api::core::v1::{Node, Taint};
 use serde_json::{Value, json};
 
 use super::{elements, ownership};
 use crate::cluster::{Cluster, ClusterError, NodeChange, RequestMode, Stored};
-use crate::model::{OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
+use crate::model::{OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, PodName};
 use crate::plan::{Goal, NodeUse, ObjectRef, Plan, Touch};
 
-/// The value that the Kubernetes documentation uses for the out-of-service taint.
-/// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
-const OUT_OF_SERVICE_VALUE: &str = "nodeshutdown";
-
-/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the
-/// return of its member.
-pub(super) const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
-
-/// Lists the nodes at which a foreign run would stop, by the proofs that its writes require.
-pub(crate) async fn unproven(
+/// Lists the uses of nodes at which a foreign run would stop, by the proofs that its writes
+/// require.
+pub(crate) async fn unproven<'p>(
     cluster: &Cluster,
     plan: &Plan,
-    touches: &[Touch<'_>],
-) -> Result<Vec<String>, ClusterError> {
+    touches: &[Touch<'p>],
+) -> Result<Vec<Touch<'p>>, ClusterError> {
     let mut checked = Vec::new();
     let mut found = Vec::new();
     for &touch in touches {
@@ -41,12 +33,12 @@ pub(crate) async fn unproven(
             // An effect applies only to its planned uid, so a deleted node needs no proof.
             Ok(true) | Err(ClusterError::NotFound(_)) => {}
             Ok(false) | Err(ClusterError::Forbidden { .. } | ClusterError::Blocked(_)) => {
-                found.push(touch.to_string());
+                found.push(touch);
             }
             Err(error) => return Err(error),
         }
     }
-    Ok(found.into_iter().unique().collect())
+    Ok(found)
 }
 
 /// Whether a use of a node is permitted, or needs no write any more.
@@ -66,7 +58,11 @@ async fn is_proven(
             Ok(!node.taints().iter().any(is_out_of_service)
                 || ownership.may_change(&node, change).await?)
         }
-        NodeUse::Change | NodeUse::Uncordon | NodeUse::Schedule | NodeUse::Reserve
+        NodeUse::Change
+        | NodeUse::OutOfService
+        | NodeUse::Return
+        | NodeUse::Schedule
+        | NodeUse::Reserve
             if ownership.may_run_on(name).await? =>
         {
             Ok(true)
@@ -76,10 +72,16 @@ async fn is_proven(
             nodes.get(name).await?;
             Ok(false)
         }
-        NodeUse::Uncordon => {
+        // The taint deletes the pod that was its proof.
+        NodeUse::OutOfService => Ok(nodes
+            .get(name)
+            .await?
+            .taints()
+            .iter()
+            .any(is_out_of_service)),
+        NodeUse::Uncordon | NodeUse::Return => {
             let node = nodes.get(name).await?;
-            let is_done = !node.is_cordoned() && node.annotation(UNCORDONED_BY).is_none();
-            Ok(is_done || ownership.may_change(&node, NodeChange::Uncordon).await?)
+            Ok(!node.is_cordoned() || ownership.may_change(&node, NodeChange::Uncordon).await?)
         }
         NodeUse::Schedule => ownership.require_tolerated(name).await.map(|()| true),
         NodeUse::Reserve => {

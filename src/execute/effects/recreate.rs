@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::rollout::{require_observed, template_of};
 use super::{StageProgress, elements, pick, remove, selects, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored};
-use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, parse_ordinal};
+use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, split_ordinal};
 use crate::phrase::{kubectl, quantity, text};
 use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
 
@@ -332,10 +332,9 @@ impl Recreator<'_> {
         let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
         let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
         let is_kept = |pod: &String| {
-            let ordinal = pod
-                .strip_prefix(&format!("{}-", self.set.name))
-                .and_then(parse_ordinal);
-            ordinal.is_some_and(|ordinal| ordinals.contains(&ordinal.into()))
+            split_ordinal(pod).is_some_and(|(set, ordinal)| {
+                set == self.set.name.as_str() && ordinals.contains(&ordinal.into())
+            })
         };
         if !revision.owners().is_empty() || !self.pod_names().await?.iter().all(is_kept) {
             return Err(self.conflict(

@@ -24,7 +24,7 @@ use super::binding::{
 use super::fence::Fence;
 use super::hold::{Hold, is_held_down};
 use super::{StageProgress, elements, nodes, pick};
-use crate::cluster::{ClusterError, Pv, Pvc, RequestMode, Stored};
+use crate::cluster::{Cause, ClusterError, Pv, Pvc, RequestMode, Stored};
 use crate::model::{
     DATA_SINCE_ANNOTATION, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, OUT_OF_SERVICE_TAINT,
     POSITION_ANNOTATION, PVC_PROTECTION, Uid, copy_claim_name, parse_quantity,
@@ -412,7 +412,7 @@ impl Replacement<'_> {
     async fn recreate(&self, assignment: &mut Assignment) -> Result<StageProgress, ClusterError> {
         let name = assignment.manifest.name();
         if let Some(old) = &assignment.claim {
-            self.delete_unused(old).await?;
+            complete!(self.delete_unused(old, &assignment.volume));
         }
 
         let mut manifest = assignment.manifest.json().clone();
@@ -443,7 +443,11 @@ impl Replacement<'_> {
     }
 
     /// Kubernetes protects a PVC even from pods that have ended, such as the held one.
-    async fn delete_unused(&self, claim: &Pvc) -> Result<(), ClusterError> {
+    async fn delete_unused(
+        &self,
+        claim: &Pvc,
+        next_volume: &Pv,
+    ) -> Result<StageProgress, ClusterError> {
         let claims = self.bindings().claims();
         if !claim.is_terminating() {
             claims.delete(claim.name(), claim.uid()).await?;
@@ -452,13 +456,16 @@ impl Replacement<'_> {
             .find_same(claim.name(), &Uid::from(claim.uid()))
             .await?
         else {
-            return Ok(());
+            return Ok(StageProgress::Done);
         };
         let mut finalizers = terminating.finalizers().to_vec();
         finalizers.retain(|finalizer| finalizer != PVC_PROTECTION);
         let patch = json!({"metadata": {"finalizers": finalizers}});
         match claims.patch_unchanged(&terminating, patch).await {
-            Ok(_) | Err(ClusterError::NotFound(_)) => Ok(()),
+            Ok(_) | Err(ClusterError::NotFound(_)) => Ok(StageProgress::Done),
+            Err(denial) if denial.has_cause(Cause::Policy) => {
+                Box::pin(self.await_end_of_protection(claim, next_volume, denial)).await
+            }
             Err(error) => Err(error),
         }
     }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode};
-use crate::model::{AddressList, AddressListKind, Namespace, WRITES_ANNOTATION};
+use crate::model::{AddressList, AddressListKind, Namespace, WRITES_ANNOTATION, split_ordinal};
 use crate::plan::{EndpointTarget, ObjectRef};
 
 /// Changes one label in the selector of a Service, if it selects a member of the same StatefulSet:
@@ -34,7 +34,7 @@ pub(in crate::execute) async fn set_selector(
         return Ok(());
     }
 
-    let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
+    let set = |pod: &str| split_ordinal(pod).map(|(set, _)| set.to_owned());
     if selected.is_none_or(|selected| ![set(from), set(to)].contains(&set(selected))) {
         return Err(changed_error(
             &format!("{key} of services/{}", service.name),

@@ -7,10 +7,10 @@ use futures_util::stream::{self, StreamExt};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use super::Problem;
 use super::needs::{Creation, Demand, Kind, Need, Request};
 use super::objects::{Objects, name_of};
 use super::remaining::Weight;
+use super::{Problem, admitted, config_maps};
 use crate::cluster::RequestMode::DryRun;
 use crate::cluster::{Api, Cause, Cluster, ClusterError, NamedBy, Ownership, Pv};
 use crate::engines;
@@ -47,7 +47,8 @@ const RESIZE_HINT: &str = "a resize in place needs Kubernetes 1.33, and cannot c
 #[derive(Default)]
 pub(super) struct Trial {
     pub(super) problem: Option<Problem>,
-    /// The object of a [`Need::Creation`], with the defaults of admission if it was accepted.
+    /// The object of a [`Need::Creation`] or a [`Need::NextPod`], with the known changes of
+    /// admission.
     pub(super) created: Option<Value>,
 }
 
@@ -76,6 +77,20 @@ pub(super) async fn try_all(
         .await;
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, trial)| trial).collect()
+}
+
+/// Lets the quotas and the nodes be checked for the pods that admission would create.
+pub(super) fn replace_estimates(demands: &mut [Demand<'_>], trials: &[Trial]) {
+    let mut next_pod = None;
+    for (demand, trial) in demands.iter_mut().zip(trials) {
+        if matches!(demand.need, Need::NextPod(_)) {
+            next_pod = trial.created.as_ref();
+        } else if let Need::Takes(Kind::Pod, estimate) | Need::Room(estimate, _) = &mut demand.need
+            && let Some(pod) = next_pod
+        {
+            estimate.clone_from(pod);
+        }
+    }
 }
 
 /// Tries the fence on one PV of the database, for [`Snapshot::fence_denial`]. Any failure other
@@ -158,7 +173,8 @@ impl Sender<'_> {
         let problem = match &demand.need {
             Need::Creation(creation) => return self.try_creation(demand, *creation).await,
             Need::Change(action, request) => self.try_change(action, request).await,
-            Need::NextPod(manifest) => self.try_next_pod(manifest).await,
+            Need::NextPod(manifest) => return Box::pin(self.try_next_pod(manifest)).await,
+            Need::ConfigMaps(pod) => config_maps::check(self.cluster, self.plan, pod).await,
             Need::LastingVolume(planned) => self.check_volume(planned).await,
             Need::EndOfUse(pod, claim) => {
                 // The replacement of a PVC does not wait for a pod whose node is down.
@@ -217,7 +233,7 @@ impl Sender<'_> {
     }
 
     async fn try_creation(&self, demand: &Demand<'_>, creation: Creation<'_>) -> Trial {
-        let manifest = match retrying(|| Box::pin(self.manifest(creation))).await {
+        let mut manifest = match retrying(|| Box::pin(self.manifest(creation))).await {
             Ok(manifest) => manifest,
             // A taint keeps the copy pod off its node.
             Err(ClusterError::Blocked(why)) => {
@@ -250,6 +266,9 @@ impl Sender<'_> {
             }
             Err(error) => error,
         };
+        if creation.kind() == Kind::Pod {
+            admitted::apply_refused_amounts(&mut manifest, &error);
+        }
         let problem = if is_admitted(&error) {
             None
         } else if let Some(volume) = optional_keeper(demand) {
@@ -287,7 +306,18 @@ impl Sender<'_> {
         )
     }
 
-    async fn try_next_pod(&self, manifest: &Value) -> Option<Problem> {
+    async fn try_next_pod(&self, manifest: &Value) -> Trial {
+        let (problem, next) = tokio::join!(
+            self.check_next_pod(manifest),
+            admitted::read(self.cluster, self.plan, self.objects, manifest),
+        );
+        Trial {
+            problem: problem.or(next.doubt),
+            created: Some(next.pod),
+        }
+    }
+
+    async fn check_next_pod(&self, manifest: &Value) -> Option<Problem> {
         let pods = self.pods();
         let error = retrying(|| pods.dry_run_create(manifest)).await.err()?;
         if is_admitted(&error) {
@@ -310,8 +340,8 @@ impl Sender<'_> {
             .objection(objection.kind, objection.reason.as_str())
             .about(member.into())
             .fix(
-                "change the pod template or the policy; an override is safe only if the policy \
-                 exempts the StatefulSet controller",
+                "create any missing object, or change the pod template or the policy; an override \
+                 is safe only if the policy exempts the StatefulSet controller",
             );
         Some(overridable.into())
     }

@@ -5,17 +5,23 @@
 //! objects     the StatefulSets, pods and PVCs of the namespace
 //! needs       what each effect needs from the cluster
 //! admission   dry runs of the requests
+//! admitted    the next pod of a member, with the changes of admission
+//! config_maps the ConfigMaps that this pod requires
+//! waiting     other workloads that lack pods
 //! quota       a ledger of the pods and PVCs that come and go, and room for the journals
 //! room        requests of pods against the capacity of nodes
 //! ```
 
 mod admission;
+mod admitted;
+mod config_maps;
 mod needs;
 mod objects;
 mod quota;
 mod remaining;
 mod room;
 mod usage;
+mod waiting;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +36,7 @@ use crate::model::{Objection, Rule};
 use crate::phrase::Text;
 use crate::plan::{Permission, Plan};
 pub(crate) use admission::fence_denial;
+pub(super) use admitted::is_oversized;
 use objects::Objects;
 pub(super) use objects::Set;
 pub(crate) use remaining::Remaining;
@@ -160,21 +167,30 @@ impl Preflight<'_> {
     /// # Errors
     /// If the permissions or the objects of the namespace cannot be read.
     pub(crate) async fn run(&self) -> Result<Outcome, ClusterError> {
-        let mut outcome = self.permissions().await?;
-        let Some(first) = self.runs.first() else {
-            return Ok(outcome);
-        };
+        let outcome = self.permissions().await?;
         if !outcome.missing.is_empty() {
             return Ok(outcome);
         }
+        Box::pin(self.check_needs(outcome)).await
+    }
+
+    /// The obstacles to effects that are not sent, and so need no permissions.
+    pub(super) async fn obstacles(&self) -> Result<Vec<Objection>, ClusterError> {
+        Ok(Box::pin(self.check_needs(Outcome::default()))
+            .await?
+            .obstacles)
+    }
+
+    async fn check_needs(&self, mut outcome: Outcome) -> Result<Outcome, ClusterError> {
+        let Some(first) = self.runs.first() else {
+            return Ok(outcome);
+        };
 
         let effects = self.effects();
         let objects = Objects::read(self.cluster, first.plan, &effects).await?;
-        let demands = needs::of(&effects, &objects);
-        let (trials, lack_of_room) = tokio::join!(
-            Box::pin(admission::try_all(self.cluster, &objects, &demands)),
-            Box::pin(room::check(self.cluster, &objects, &demands, self.now)),
-        );
+        let mut demands = needs::of(&effects, &objects);
+        let trials = Box::pin(admission::try_all(self.cluster, &objects, &demands)).await;
+        admission::replace_estimates(&mut demands, &trials);
 
         let mut entries = Vec::new();
         for (demand, trial) in demands.iter().zip(trials) {
@@ -189,7 +205,10 @@ impl Preflight<'_> {
                 outcome.add(problem, demand.weight);
             }
         }
-        let lack_of_quota = quota::check(self.cluster, first.plan, &objects, &entries).await;
+        let (lack_of_quota, lack_of_room) = tokio::join!(
+            Box::pin(quota::check(self.cluster, first.plan, &objects, &entries)),
+            Box::pin(room::check(self.cluster, &objects, &demands, self.now)),
+        );
         for (problem, weight) in lack_of_quota.into_iter().chain(lack_of_room) {
             outcome.add(problem, weight);
         }

@@ -33,8 +33,11 @@ pub(super) enum Need<'a> {
     Change(String, Request<'a>),
     /// The API server must accept a new object, and the quotas must have room for it.
     Creation(Creation<'a>),
-    /// The API server must accept this pod from the StatefulSet controller.
+    /// The API server must accept this pod from the StatefulSet controller. The admitted pod
+    /// replaces the estimate in the [`Self::Takes`] and the [`Self::Room`] that follow.
     NextPod(Value),
+    /// The `ConfigMaps` that this pod requires must exist.
+    ConfigMaps(Value),
     /// The quotas must have room for an object that the StatefulSet controller creates.
     Takes(Kind, Value),
     /// The quotas must have room for the growth of a PVC to this manifest.
@@ -499,6 +502,7 @@ impl<'a> Needs<'a> {
                 self.add(Need::Takes(Kind::Pvc, claim));
             }
             if let Some(pod) = self.next_pod(&member) {
+                self.config_maps(&member);
                 // No member is down while an autoscaler adds a node.
                 self.add_with(Need::Room(pod, Place::OwnVolumes), Weight::Advisory);
             }
@@ -720,6 +724,7 @@ impl<'a> Needs<'a> {
         if matches!(plan.goal, Goal::Evict { moves: false, .. }) {
             // Its pod waits until the node is uncordoned.
             self.next_pod(member);
+            self.config_maps(member);
         } else if matches!(plan.goal, Goal::Evict { .. } | Goal::Migrate { .. }) {
             self.start(member, Place::Elsewhere);
         } else {
@@ -759,6 +764,7 @@ impl<'a> Needs<'a> {
             self.weight = Weight::Advisory;
         }
         if let Some(pod) = self.next_pod(member) {
+            self.config_maps(member);
             // An autoscaler adds a node only once the pod is pending.
             let weight = if matches!(place, Place::Elsewhere) {
                 self.weight_of_delay(member)
@@ -766,6 +772,13 @@ impl<'a> Needs<'a> {
                 self.weight
             };
             self.add_with(Need::Room(pod, place), weight);
+        }
+    }
+
+    /// Only those of the template: a webhook may create its own together with the pod.
+    fn config_maps(&mut self, member: &str) {
+        if let Some(set) = self.objects.set_of(member) {
+            self.add(Need::ConfigMaps(set.next_pod(member)));
         }
     }
 
@@ -780,7 +793,7 @@ impl<'a> Needs<'a> {
         self.weight
     }
 
-    /// The controller creates a pod for a member. Returns that pod as the scheduler will see it.
+    /// The controller creates a pod for a member. Returns an estimate of that pod.
     fn next_pod(&mut self, member: &str) -> Option<Value> {
         let objects = self.objects;
         let set = objects.set_of(member)?;
@@ -795,14 +808,15 @@ impl<'a> Needs<'a> {
             );
         }
 
-        let admitted = objects.admitted_pod(set, member);
-        self.add(Need::NextPod(set.next_pod(member)));
+        let manifest = set.next_pod(member);
+        let estimate = objects.estimated_pod(&manifest);
+        self.add(Need::NextPod(manifest));
         self.add(Need::Frees(Kind::Pod, member.to_owned()));
-        self.add(Need::Takes(Kind::Pod, admitted.clone()));
+        self.add(Need::Takes(Kind::Pod, estimate.clone()));
         self.add(Need::Untestable(
-            "the start of new pods (images, mounts, configuration)",
+            "the start of new pods (images, Secrets, configuration)",
         ));
-        Some(admitted)
+        Some(estimate)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::execute::effects::replacement::blocks_replacement;
 use crate::execute::effects::{elements, rollout};
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, Namespace, Objection,
-    PVC_PROTECTION, REVISION_LABEL, Rule, is_terminal_phase,
+    PVC_PROTECTION, REVISION_LABEL, Rule, is_terminal_phase, split_ordinal,
 };
 use crate::phrase::{kubectl, list, text};
 use crate::plan::{Effect, Plan};
@@ -82,20 +82,21 @@ impl Objects {
     }
 
     pub(super) fn set_of(&self, member: &str) -> Option<&Set> {
-        let (name, _) = member.rsplit_once('-')?;
+        let (name, _) = split_ordinal(member)?;
         self.set(name)
     }
 
-    /// The next pod of a member as far as its resources go. Admission adds sidecars, default
-    /// requests and the priority, so a pod of the same revision is a better guide than the
-    /// template.
-    pub(super) fn admitted_pod(&self, set: &Set, member: &str) -> Value {
-        let mut next = set.next_pod(member);
-        let Some(current) = self.pod(member) else {
+    /// The next pod of a member as far as its resources go, if no dry run returns it. Admission
+    /// adds sidecars and the priority, so a pod of the same revision is a better guide than the
+    /// manifest.
+    pub(super) fn estimated_pod(&self, manifest: &Value) -> Value {
+        let mut next = manifest.clone();
+        let Some(current) = self.pod(name_of(manifest)) else {
             return next;
         };
         let spec = &current.json()["spec"];
-        if current.label(REVISION_LABEL) == Some(set.revision.as_str()) {
+        if current.label(REVISION_LABEL) == manifest["metadata"]["labels"][REVISION_LABEL].as_str()
+        {
             next["spec"] = spec.clone();
         } else if spec["priorityClassName"] == next["spec"]["priorityClassName"] {
             for field in ["priority", "preemptionPolicy"] {
@@ -256,7 +257,8 @@ impl Set {
 
         let mut labels = self.template["metadata"]["labels"].clone();
         labels[POD_NAME_LABEL] = json!(member);
-        labels[POD_INDEX_LABEL] = json!(member.rsplit('-').next());
+        labels[POD_INDEX_LABEL] =
+            json!(split_ordinal(member).map(|(_, ordinal)| ordinal.to_string()));
         labels[REVISION_LABEL] = json!(self.revision);
 
         json!({

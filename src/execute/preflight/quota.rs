@@ -15,13 +15,14 @@ use super::needs::{Demand, Kind, Need};
 use super::objects::{Objects, name_of};
 use super::remaining::{Remaining, Weight};
 use super::usage::{CPU, MEMORY, Usage, format_amount, parse_amount};
+use super::waiting::{self, Waiting};
 use crate::cluster::{Cluster, Stored};
 use crate::execute::effects::elements;
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{
     KEEPER_LABEL, Namespace, Objection, PodName, RETAINED_LABEL, Rule, retained_for,
 };
-use crate::phrase::{CommandLine, kubectl, list, text};
+use crate::phrase::{CommandLine, few, kubectl, list, text};
 use crate::plan::Plan;
 
 /// A line of the ledger.
@@ -59,6 +60,7 @@ impl Entry {
             Need::Frees(kind, name) => Some(Self::Delete(*kind, name.clone())),
             Need::Change(..)
             | Need::NextPod(_)
+            | Need::ConfigMaps(_)
             | Need::Room(..)
             | Need::LastingVolume(_)
             | Need::EndOfUse(..)
@@ -111,9 +113,37 @@ pub(super) async fn check(
             .insert((Kind::Pvc, claim.name()), claim.json());
     }
 
-    if let Ok(warnings) = ledger.clone().book(entries) {
+    let mut others = Vec::new();
+    if ledger.limits_pods_of(entries) {
+        match Box::pin(waiting::read(cluster, plan)).await {
+            Ok(found) => others = found,
+            Err(error) => {
+                let subject = "other workloads that wait for a quota";
+                problems.push((Problem::unread(plan, subject, &error), weight));
+            }
+        }
+    }
+    let alone = ledger.clone().book(entries);
+    // A workload whose pod would fit now lacks it for another reason.
+    others.retain(|other| ledger.room_for(&other.pod) == 0);
+    ledger.waiting = others
+        .iter()
+        .map(|other| (&other.pod, other.count))
+        .collect();
+
+    if let Ok(warnings) = alone {
         for warning in warnings {
             problems.push((warning.into(), Weight::Advisory));
+        }
+        // The member may well win the race, and writes are down anyway.
+        let weight = if plan.goal.ends_outage() {
+            Weight::Advisory
+        } else {
+            weight
+        };
+        let too_small = ledger.too_small(entries);
+        for limits in too_small.chunk_by(|left, right| left.quota == right.quota) {
+            problems.push((race(limits, &others, namespace).into(), weight));
         }
         return problems;
     }
@@ -235,6 +265,22 @@ fn shortage(limits: &[Limit]) -> Objection {
     ))
 }
 
+/// The objection for limits of one quota that are too small only because of other workloads.
+fn race(limits: &[Limit], others: &[Waiting], namespace: &Namespace) -> Objection {
+    let names: Vec<&str> = others.iter().map(|other| other.name.as_str()).collect();
+    Rule::NextPod
+        .transient(format!(
+            "{} could take the share of a stopped member in resourcequota/{}",
+            few(&names),
+            limits[0].quota
+        ))
+        .requirement("no other workload may be waiting for a quota that a member needs again")
+        .fix(text!(
+            "scale down or suspend the waiting workloads, or raise the quota: {}",
+            raise_command(limits, namespace)
+        ))
+}
+
 fn raise_command(limits: &[Limit], namespace: &Namespace) -> CommandLine {
     let mut words = vec![limits[0].quota.clone(), namespace.to_string()];
     for limit in limits {
@@ -334,6 +380,8 @@ fn is_in_scope(pod: &Value, scope: &Value) -> Option<bool> {
 struct Ledger<'a> {
     limits: Vec<Limit>,
     objects: BTreeMap<(Kind, &'a str), &'a Value>,
+    /// The pods that other workloads create as soon as they fit, each with its number.
+    waiting: Vec<(&'a Value, u64)>,
 }
 
 /// A limit that an object would exceed.
@@ -351,6 +399,7 @@ impl<'a> Ledger<'a> {
     fn book(mut self, entries: &'a [Entry]) -> Result<Vec<Objection>, Excess> {
         let mut warnings = Vec::new();
         for entry in entries {
+            self.admit_waiting();
             match entry {
                 Entry::Delete(kind, name) => self.delete(*kind, name),
                 Entry::Grow(claim, weight) => {
@@ -384,6 +433,42 @@ impl<'a> Ledger<'a> {
         Ok(warnings)
     }
 
+    /// Whether a limit applies to a pod that the entries create.
+    fn limits_pods_of(&self, entries: &[Entry]) -> bool {
+        entries.iter().any(|entry| {
+            let Entry::Create {
+                kind: Kind::Pod,
+                object,
+                ..
+            } = entry
+            else {
+                return false;
+            };
+            self.limits
+                .iter()
+                .any(|limit| limit.amount_of(Kind::Pod, object) > 0)
+        })
+    }
+
+    /// How many such pods fit.
+    fn room_for(&self, pod: &Value) -> u64 {
+        let counts = self.limits.iter().filter_map(|limit| {
+            let free = limit.needed.saturating_sub(limit.used);
+            free.checked_div(limit.amount_of(Kind::Pod, pod))
+        });
+        counts.min().unwrap_or(u64::MAX)
+    }
+
+    fn admit_waiting(&mut self) {
+        for (pod, count) in std::mem::take(&mut self.waiting) {
+            let admitted = count.min(self.room_for(pod));
+            for limit in &mut self.limits {
+                limit.used += admitted * limit.amount_of(Kind::Pod, pod);
+            }
+            self.waiting.push((pod, count - admitted));
+        }
+    }
+
     /// The reason for the warning about an advisory entry. Fails for a required one.
     fn tolerate(&self, excess: Excess, weight: Weight) -> Result<String, Excess> {
         if weight == Weight::Required {
@@ -397,7 +482,7 @@ impl<'a> Ledger<'a> {
 
     /// The limits that must be raised. A raised limit may admit a keeper PVC that takes the new
     /// room, so the entries are booked again after each raise. A limit never grows beyond the sum
-    /// of all entries, which ends the loop.
+    /// of all entries and waiting pods, which ends the loop.
     fn too_small(mut self, entries: &'a [Entry]) -> Vec<Limit> {
         while let Err(excess) = self.clone().book(entries) {
             self.limits[excess.index].needed = excess.total;
@@ -474,6 +559,7 @@ mod tests {
         let ledger = Ledger {
             limits: Limit::all_of(&quota).unwrap_or_default(),
             objects: BTreeMap::from([((Kind::Pvc, "data"), &data)]),
+            waiting: Vec::new(),
         };
         ledger.too_small(entries).pop().map(|limit| limit.needed)
     }

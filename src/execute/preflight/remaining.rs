@@ -123,7 +123,9 @@ impl<'p> Remaining<'p> {
         let mut effects = Vec::new();
         let mut way_back = Vec::new();
         for (index, step) in plan.steps().enumerate().skip(self.first) {
-            let weight = if plan.goal.ends_outage() && !precedes_writes(plan, index, &step.effect) {
+            let is_essential = precedes_writes(plan, index, &step.effect)
+                || is_requested_rejoin(plan, &step.effect);
+            let weight = if plan.goal.ends_outage() && !is_essential {
                 Weight::Advisory
             } else {
                 self.weight
@@ -200,6 +202,21 @@ fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
         return index <= promotion;
     }
     true
+}
+
+/// Whether an effect prepares a fenced member in a repair whose primary has its clients already.
+/// The rejoin is then the purpose of the run.
+fn is_requested_rejoin(plan: &Plan, effect: &Effect) -> bool {
+    matches!(effect, Effect::RunHelperPod(_))
+        && matches!(
+            plan.goal,
+            Goal::Promote {
+                from: None,
+                failover: false,
+                ..
+            }
+        )
+        && !plan.steps().any(|step| step.effect.redirects_clients())
 }
 
 /// The first step that takes a member out of service, or pauses writes.

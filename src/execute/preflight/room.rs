@@ -1,5 +1,4 @@
-//! Whether a node has the CPU and the memory for the next pod of a member. The planner has checked
-//! the other rules of the scheduler.
+//! Whether a node accepts the next pod of a member, and has the CPU and the memory for it.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +11,11 @@ use super::remaining::Weight;
 use super::usage::{CPU, MEMORY, Usage, format_amount};
 use crate::analyze::facts::scheduling::{Conflict, conflicts};
 use crate::cluster::{Cluster, Pvc, Stored};
+use crate::execute::effects::elements;
 use crate::execute::{ExecutionTarget, LiveCluster};
-use crate::model::{Node, PodName, Resource, Rule, Snapshot};
-use crate::phrase::{bytes, few};
-use crate::plan::{Plan, RequiredReads};
+use crate::model::{Node, PodName, Resource, Rule, SchedulingRules, Snapshot, Toleration};
+use crate::phrase::{CommandLine, bytes, few, kubectl, text};
+use crate::plan::{Effect, Plan, RequiredReads};
 
 /// The most nodes whose pods are listed for one member.
 const MAX_NODES: usize = 20;
@@ -29,11 +29,9 @@ pub(super) async fn check(
     demands: &[Demand<'_>],
     now: fn() -> jiff::Timestamp,
 ) -> Vec<(Problem, Weight)> {
-    let needs_room =
-        |demand: &&Demand<'_>| matches!(&demand.need, Need::Room(pod, _) if has_requests(pod));
     let Some(gravest) = demands
         .iter()
-        .filter(needs_room)
+        .filter(|demand| matches!(demand.need, Need::Room(..)))
         .max_by_key(|demand| demand.weight)
     else {
         return Vec::new();
@@ -59,15 +57,16 @@ pub(super) async fn check(
             objects,
             plan: run[0].source.plan,
             snapshot: &snapshot,
+            may_end_conflicts: demands
+                .iter()
+                .any(|demand| may_end_conflicts(demand.source.effect)),
             stopped: BTreeSet::new(),
             placed: Vec::new(),
         };
         for demand in run {
             if let Need::Frees(Kind::Pod, name) = &demand.need {
                 scheduler.stop(name);
-            } else if let Need::Room(pod, place) = &demand.need
-                && has_requests(pod)
-            {
+            } else if let Need::Room(pod, place) = &demand.need {
                 match scheduler.find_node(pod, *place).await {
                     Ok(node) => scheduler.placed.push((node, pod)),
                     Err(problem) => problems.push((problem, demand.weight)),
@@ -78,12 +77,57 @@ pub(super) async fn check(
     problems
 }
 
+/// Whether a member may get a node after this effect that it could not get now.
+fn may_end_conflicts(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::Cordon {
+            cordoned: false,
+            ..
+        } | Effect::OutOfService { .. }
+            | Effect::SetTemplate { .. }
+            | Effect::Relocate { .. }
+    )
+}
+
+/// A node that reaches the volumes of a pod.
+struct Reachable<'a> {
+    node: &'a Node,
+    /// Why the pod could not run there even if the node had room.
+    conflicts: Vec<Conflict<'a>>,
+}
+
+impl Reachable<'_> {
+    /// A conflict that only a person ends. The planner judges failed nodes, and anti-affinity
+    /// changes while members move.
+    fn lasting_conflict(&self) -> Option<String> {
+        let conflict = self.conflicts.iter().find(|conflict| {
+            !matches!(conflict, Conflict::NotReady | Conflict::AntiAffinity { .. })
+        })?;
+        Some(format!("node/{}: {conflict}", self.node.meta.name))
+    }
+
+    fn fix(&self) -> Option<CommandLine> {
+        let name = &self.node.meta.name;
+        match self.conflicts.as_slice() {
+            [Conflict::Cordoned] => Some(kubectl("uncordon {}", &[name])),
+            // Kubernetes would add its own taints again.
+            [Conflict::Taint(taint)] if !taint.key.starts_with("node.kubernetes.io/") => Some(
+                kubectl("taint node {} {}:{}-", &[name, &taint.key, &taint.effect]),
+            ),
+            _ => None,
+        }
+    }
+}
+
 /// Follows the pods of one run.
 struct Scheduler<'a> {
     cluster: &'a Cluster,
     objects: &'a Objects,
     plan: &'a Plan,
     snapshot: &'a Snapshot,
+    /// See [`may_end_conflicts`].
+    may_end_conflicts: bool,
     /// The pods that earlier steps have ended.
     stopped: BTreeSet<PodName>,
     /// The pods that earlier steps have started, each with its node.
@@ -98,7 +142,6 @@ impl Scheduler<'_> {
 
     async fn find_node(&self, pod: &Value, place: Place<'_>) -> Result<String, Problem> {
         let member = name_of(pod);
-        let candidates = self.candidates(pod, place);
         if let Some(gap) = self
             .snapshot
             .gap(Resource::Nodes)
@@ -110,7 +153,17 @@ impl Scheduler<'_> {
             {
                 return Ok(node.to_owned());
             }
-            return Err(Problem::Skipped(format!("{SUBJECT} ({gap})")));
+            return Err(unchecked(pod, format!("{SUBJECT} ({gap})")));
+        }
+
+        let reachable = self.reachable(pod, place);
+        let candidates: Vec<&Node> = reachable
+            .iter()
+            .filter(|found| found.conflicts.is_empty())
+            .map(|found| found.node)
+            .collect();
+        if candidates.is_empty() {
+            return Err(self.without_node(pod, place, &reachable));
         }
 
         // The usual case needs no permission to list the pods of other namespaces.
@@ -146,9 +199,6 @@ impl Scheduler<'_> {
         }
 
         let skipped = |why: &str| Problem::Skipped(format!("room for {member} ({why})"));
-        if candidates.is_empty() {
-            return Err(skipped("no node can run it now"));
-        }
         if candidates.len() > MAX_NODES {
             return Err(skipped(&format!("the first {MAX_NODES} nodes are full")));
         }
@@ -165,6 +215,29 @@ impl Scheduler<'_> {
                  reaches the volumes",
             );
         Err(objection.into())
+    }
+
+    /// The problem of a pod that has a conflict with every node.
+    fn without_node(&self, pod: &Value, place: Place<'_>, nodes: &[Reachable<'_>]) -> Problem {
+        let member = name_of(pod);
+        let reasons: Vec<String> = nodes
+            .iter()
+            .filter_map(Reachable::lasting_conflict)
+            .collect();
+        let is_lasting = !nodes.is_empty() && reasons.len() == nodes.len();
+        // The planner has judged the targets of a member that moves.
+        if !is_lasting || self.may_end_conflicts || matches!(place, Place::Elsewhere) {
+            return unchecked(pod, format!("room for {member} (no node can run it now)"));
+        }
+
+        let mut objection = Rule::Room
+            .permanent(format!("{member} would stay Pending: {}", few(&reasons)))
+            .requirement("a node that reaches the volumes of a member must accept its pod")
+            .about(member.into());
+        if let Some(command) = nodes.iter().find_map(Reachable::fix) {
+            objection = objection.fix(text!("if the node may take pods again, run {}", command));
+        }
+        objection.into()
     }
 
     fn node_of(&self, member: &str) -> Option<&str> {
@@ -196,14 +269,17 @@ impl Scheduler<'_> {
             .all(|resource| requested(&taking, resource) <= requested(&vacated, resource))
     }
 
-    /// The nodes on which a pod could run if they had room.
-    fn candidates(&self, pod: &Value, place: Place<'_>) -> Vec<&Node> {
+    fn reachable(&self, pod: &Value, place: Place<'_>) -> Vec<Reachable<'_>> {
         let snapshot = self.snapshot;
         if let Place::Node(name) = place {
             return snapshot
                 .nodes
                 .iter()
                 .filter(|node| node.meta.name == name)
+                .map(|node| Reachable {
+                    node,
+                    conflicts: Vec::new(),
+                })
                 .collect();
         }
         let member = name_of(pod);
@@ -234,6 +310,8 @@ impl Scheduler<'_> {
             );
         }
 
+        let rules = tolerations_of(pod);
+        let is_scheduled = set.template.scheduling.node_name.is_none();
         let leaving: Vec<&PodName> = self.stopped.iter().collect();
         let mut found = Vec::new();
         for node in &snapshot.nodes {
@@ -242,19 +320,43 @@ impl Scheduler<'_> {
             if is_left || !volumes.iter().all(|volume| volume.is_accessible_from(node)) {
                 continue;
             }
-            if conflicts(snapshot, set, node, &leaving)
-                .iter()
-                .all(|conflict| matches!(conflict, Conflict::TooSmall(_)))
-            {
-                found.push(node);
-            }
+            let mut conflicts = conflicts(snapshot, set, node, &leaving);
+            conflicts.retain(|conflict| match conflict {
+                Conflict::TooSmall(_) => false,
+                Conflict::Cordoned => is_scheduled && !rules.tolerates_cordon(),
+                Conflict::Taint(taint) => is_scheduled && !rules.tolerates(taint),
+                Conflict::NotReady
+                | Conflict::Deleting
+                | Conflict::NotSelected
+                | Conflict::AntiAffinity { .. } => true,
+            });
+            found.push(Reachable { node, conflicts });
         }
         found
     }
 }
 
-fn has_requests(pod: &Value) -> bool {
-    requested(&[pod], CPU) > 0 || requested(&[pod], MEMORY) > 0
+/// Admission may have added tolerations to those of the template.
+fn tolerations_of(pod: &Value) -> SchedulingRules {
+    let mut rules = SchedulingRules::default();
+    for toleration in elements(&pod["spec"]["tolerations"]) {
+        let field = |name: &str| toleration[name].as_str().unwrap_or_default().to_owned();
+        rules.tolerations.push(Toleration {
+            key: field("key"),
+            operator: field("operator"),
+            value: field("value"),
+            effect: field("effect"),
+        });
+    }
+    rules
+}
+
+/// A pod without requests fits any node, so only a server-side dry run mentions its room.
+fn unchecked(pod: &Value, subject: String) -> Problem {
+    if requested(&[pod], CPU) > 0 || requested(&[pod], MEMORY) > 0 {
+        return Problem::Skipped(subject);
+    }
+    Problem::Untestable(subject)
 }
 
 fn requested(pods: &[&Value], resource: &str) -> u64 {

@@ -10,7 +10,7 @@ use crate::model::{
 };
 use crate::phrase::bytes;
 use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
-use crate::planner::Situation;
+use crate::planner::{Situation, commits};
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
     let node_or_any =
@@ -28,6 +28,7 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::Ready => format!("{member} is ready"),
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
+        MemberIs::Committing => format!("{member} has the replicas that its writes need"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
     }
 }
@@ -58,10 +59,12 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
             claims: true,
             ..pods
         },
-        MemberIs::InSync | MemberIs::Rejoined | MemberIs::WithoutClients => RequiredReads {
-            members: true,
-            ..pods
-        },
+        MemberIs::InSync | MemberIs::Rejoined | MemberIs::Committing | MemberIs::WithoutClients => {
+            RequiredReads {
+                members: true,
+                ..pods
+            }
+        }
     }
 }
 
@@ -109,6 +112,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         )),
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
+        MemberIs::Committing => commits::judge(situation, member),
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
 }

@@ -1,6 +1,5 @@
 //! Checks of the Services that lead to the members.
 
-use crate::analyze::selects_labels;
 use crate::model::{AddressList, PodName, Resource, Verdict};
 use crate::plan::{ObjectRef, RequiredReads, RouteIs};
 use crate::planner::Situation;
@@ -132,7 +131,7 @@ fn service_reaches(situation: &Situation<'_>, service: &str, member: &PodName) -
     let is_selected = snapshot
         .services
         .iter()
-        .any(|found| found.meta.name == service && selects_labels(found, &pod.meta.labels));
+        .any(|found| found.meta.name == service && found.selects_labels(&pod.meta.labels));
     if !is_selected || snapshot.gap(Resource::Endpoints).is_some() {
         return Verdict::Holds;
     }

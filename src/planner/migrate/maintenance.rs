@@ -5,8 +5,8 @@ use crate::analyze::facts::PodState;
 use crate::engine::Maintenance;
 use crate::model::{Objection, Verdict};
 use crate::plan::{Check, MemberIs, SetHas, Step, Undo};
-use crate::planner::Situation;
 use crate::planner::checks::has_rejoined;
+use crate::planner::{Situation, commits};
 
 /// The engine's steps before and after the downtime of a member.
 pub(super) struct MaintenanceSteps {
@@ -30,7 +30,8 @@ impl MaintenanceSteps {
             after,
         } = situation
             .with_answers(|answers| (situation.engine.restart.maintenance)(answers, &request));
-        let healthy_when = all_healthy(situation, member);
+        let mut healthy_when = all_healthy(situation, member);
+        healthy_when.extend(commits::check_after_restart(situation, &member.row.pod));
         let healthy_after_undo = healthy_after_undo(situation, member);
         let rejoined = match before.first_mut() {
             // The first step is undone last, so its undo waits for all members. They might not

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Planning, election};
 use crate::analyze::facts::poolers::{PROXIES, proxy};
 use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names, is_in_selector};
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label};
 use crate::engine::MemberServer;
 use crate::model::{
     AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput,
@@ -226,7 +226,7 @@ fn redirected_service(situation: &Situation<'_>, effect: &Effect, primary: &Pod)
             let service = situation.snapshot.services.iter().find(|service| {
                 service.meta.namespace == primary.meta.namespace
                     && service.selector.contains_key(key)
-                    && selects_labels(service, &labels)
+                    && service.selects_labels(&labels)
             })?;
             Some(service.meta.name.clone())
         }
@@ -281,7 +281,7 @@ pub(in crate::planner) fn plan_routing(
         }
         for key in role_labels(situation, from, candidate) {
             let selecting = services.iter().filter(|service| {
-                service.selector.contains_key(key) && selects_labels(service, &from.meta.labels)
+                service.selector.contains_key(key) && service.selects_labels(&from.meta.labels)
             });
             for service in selecting {
                 routes.push(format!("service/{} (label {key})", service.meta.name));
@@ -557,7 +557,7 @@ fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
     let mut lost = BTreeSet::new();
     for service in &snapshot.services {
         let is_selected = |pod: &Pod| {
-            pod.meta.namespace == *namespace && selects_labels(service, &pod.meta.labels)
+            pod.meta.namespace == *namespace && service.selects_labels(&pod.meta.labels)
         };
         if service.meta.namespace != *namespace || snapshot.pods.iter().any(is_selected) {
             continue;
@@ -669,7 +669,7 @@ fn pooler_notes(snapshot: &Snapshot, services: &[&Service]) -> impl Iterator<Ite
     let others = services.iter().filter(|service| {
         !known
             .iter()
-            .any(|pod| selects_labels(service, &pod.meta.labels))
+            .any(|pod| service.selects_labels(&pod.meta.labels))
     });
     let names = others.map(|service| service.meta.name.as_str());
     let poolers: BTreeSet<&str> = names
@@ -759,7 +759,7 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
             .iter()
             .filter(|service| service.meta.namespace == from.meta.namespace);
         services.any(|service| {
-            service.selector.contains_key(key) && selects_labels(service, &from.meta.labels)
+            service.selector.contains_key(key) && service.selects_labels(&from.meta.labels)
         })
     };
     let differs = |key: &str| {

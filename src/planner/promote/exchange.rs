@@ -18,7 +18,7 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo,
     SetHas, Step, Undo, UndoRules, VolumeIs, When,
 };
-use crate::planner::{START_TIMEOUT, Situation, hold, pooler};
+use crate::planner::{START_TIMEOUT, Situation, commits, hold, pooler};
 
 /// See [`Method::Exchange`](super::Method::Exchange).
 pub struct Exchange<'a> {
@@ -54,6 +54,7 @@ impl<'a> Exchange<'a> {
         let mut found = self.parts.objections_to_switchover(situation);
         found.extend(self.volumes.objections(situation, request));
         found.extend(check_next_revision(situation, &self.parts.from));
+        found.extend(self.check_commits(situation));
         if let Some(primary) = situation.row_of(&self.parts.from) {
             let objections = primary.objections.iter();
             found.extend(
@@ -63,6 +64,18 @@ impl<'a> Exchange<'a> {
             );
         }
         found
+    }
+
+    /// The pause would not end if commits wait for a candidate that stays down.
+    fn check_commits(&self, situation: &Situation<'_>) -> Option<Objection> {
+        let PlanParts { from, to, .. } = &self.parts;
+        let why = self.volumes.delay.as_ref()?;
+        if !commits::depend_on(situation, from, to) {
+            return None;
+        }
+        Some(Rule::MinReplicas.permanent(format!(
+            "writes on {from} need {to}, which would not start again ({why})"
+        )))
     }
 
     pub(super) fn plan(&self, planning: &Planning<'_>) -> Result<Plan, Vec<Objection>> {
@@ -193,6 +206,7 @@ impl<'a> Exchange<'a> {
         rebind.timeout = START_TIMEOUT;
         let mut attach = Promoted::new(from, [to], &[]).phase([hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
+        let mut steps_until_commits = attach.steps.len();
 
         // Make the candidate a replica, if a node can run it with these volumes.
         if let Some(why) = &volumes.delay {
@@ -213,6 +227,22 @@ impl<'a> Exchange<'a> {
                 demote,
             ));
         }
+
+        // If writes need replicas, the pause lasts until enough of them are back.
+        let mut reconnect = attach.with([]);
+        if let Some(committing) = commits::check_after_restart(situation, from) {
+            if commits::depend_on(situation, from, to) {
+                steps_until_commits = attach.steps.len();
+            }
+            reconnect
+                .steps
+                .extend(attach.steps.drain(..steps_until_commits));
+            reconnect.outage = Some(Outage::CommitsWait);
+            if let Some(last) = reconnect.steps.last_mut() {
+                last.ensures.push(committing);
+            }
+            plan.summary += ", and its replicas are back";
+        }
         attach.steps.extend(clients.write_test(planning, primary));
 
         let plan = plan.with_phases([
@@ -224,6 +254,7 @@ impl<'a> Exchange<'a> {
             promote,
             take_over,
             Phase::of([rebind]),
+            reconnect,
             attach,
         ]);
         let plan = pooler::around_switchover(situation, from, phases::keeping_source(plan));

@@ -2,9 +2,7 @@
 
 use super::clients::{no_writes_routed, pod_or_template};
 use super::{Promote, checks, fence, member_server, pod_fence};
-use crate::analyze::{
-    POD_NAME_LABEL, is_for_writes, is_kubelet_silent, is_primary_label, selects_labels,
-};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_kubelet_silent, is_primary_label};
 use crate::engine::{FailedPrimary, MemberServer};
 use crate::model::{
     ContainerName, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Service, Verdict, is_at,
@@ -356,9 +354,7 @@ fn leads_to_member(situation: &Situation<'_>, host: &str) -> bool {
 
 /// Whether a Service selects a member, even one without a pod, and no other pod.
 fn selects_only_members(situation: &Situation<'_>, service: &Service) -> bool {
-    let selects = |pod: &Pod| {
-        pod.meta.namespace == service.meta.namespace && selects_labels(service, &pod.meta.labels)
-    };
+    let selects = |pod: &Pod| service.selects(pod);
     let members = || {
         situation
             .database

@@ -8,7 +8,7 @@ use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, 
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
 use crate::plan::{Check, Goal, OnFailure, OnInterruption, Phase, Plan, RolesHave, Step};
-use crate::planner::Situation;
+use crate::planner::{Situation, commits};
 
 /// Why the promotion of a failover cannot be undone.
 pub(super) const NO_RETURN: &str = "the old primary can only return as a replica";
@@ -133,7 +133,10 @@ impl Failover {
             );
         }
         attach.extend(promotion.after.clone());
-        phases.push(promoted.phase(attach));
+        phases.push(Phase {
+            outage: commits::outage_after_failover(situation, to, siblings),
+            ..promoted.phase(attach)
+        });
         phases::await_failover_manager(&mut phases, clients);
         phases.push(promoted.phase(clients.write_test(planning, candidate)));
 

@@ -12,7 +12,7 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, PodIs,
     Step,
 };
-use crate::planner::{Situation, hold};
+use crate::planner::{Situation, commits, hold};
 
 /// See [`Method::FailoverByExchange`](super::Method::FailoverByExchange).
 pub struct FailoverByExchange<'a> {
@@ -147,6 +147,7 @@ impl<'a> FailoverByExchange<'a> {
         let mut attach =
             Promoted::new(from, [to], &[]).phase([volumes.rebind(to, true), hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
+        attach.outage = commits::outage_after_failover(situation, to, siblings);
         attach
             .steps
             .extend(clients.write_test(planning, &future_server(situation, failed)));

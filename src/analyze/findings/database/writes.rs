@@ -4,7 +4,6 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
-use crate::analyze::facts::index::selects_labels;
 use crate::analyze::facts::role_reset;
 use crate::analyze::facts::route::{
     POD_NAME_LABEL, Routes, is_for_writes, is_named_for_reads, is_primary_label,
@@ -135,7 +134,7 @@ fn find_former_primary(
         let is_missed = || {
             present
                 .pod
-                .is_some_and(|pod| !selects_labels(service, &pod.meta.labels))
+                .is_some_and(|pod| !service.selects_labels(&pod.meta.labels))
         };
         let by_label = || is_missed() && topology.has_manual_roles();
         is_for_writes(service) && (service.selector.contains_key(POD_NAME_LABEL) || by_label())
@@ -243,7 +242,7 @@ fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<Finding> {
             .filter(|pod| pod.is_ready());
         is_for_writes(service)
             && is_own(service)
-            && !ready.any(|pod| selects_labels(service, &pod.meta.labels))
+            && !ready.any(|pod| service.selects_labels(&pod.meta.labels))
     };
     let service = context
         .index

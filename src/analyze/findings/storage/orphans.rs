@@ -3,7 +3,7 @@
 use itertools::Itertools;
 
 use crate::analyze::facts::OrphanedClaim;
-use crate::analyze::facts::context::{OrdinalContext, SetContext};
+use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, names};
 use crate::model::{
     Autoscaler, Change, ClaimName, Code, Finding, Member, Role, Severity, Topology,
@@ -12,6 +12,7 @@ use crate::phrase;
 
 /// Reports orphaned PVCs, except those whose pods are still being removed.
 pub(crate) fn find(
+    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     topology: &Topology,
     orphaned_claims: &[OrphanedClaim],
@@ -48,7 +49,7 @@ pub(crate) fn find(
         && topology.upstream.is_none();
     let primary = orphaned
         .iter()
-        .find(|orphaned| has_own_primary && may_be_primary(context, topology, orphaned));
+        .find(|orphaned| has_own_primary && may_be_primary(database, context, topology, orphaned));
     let idle = context.workload.replicas == 0 && primary.is_none();
     let removable = !idle
         && primary.is_none()
@@ -118,17 +119,24 @@ pub(crate) fn find(
     });
 }
 
-fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {
+/// A primary that is down may be in another StatefulSet of the database.
+fn has_only_replicas(database: &DatabaseContext<'_>, topology: &Topology) -> bool {
     let is_replica = |member: &Member| member.role.value() == Some(&Role::Replica);
     topology.primaries().next().is_none()
-        && context
-            .desired_ordinals()
+        && database
+            .ordinals()
+            .filter(|ordinal| ordinal.wanted)
             .all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
 }
 
 /// Whether the primary may have been scaled away: all members are replicas, or a Service for writes
 /// still selects its pod.
-fn may_be_primary(context: &SetContext<'_>, topology: &Topology, orphaned: &OrphanedClaim) -> bool {
+fn may_be_primary(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    orphaned: &OrphanedClaim,
+) -> bool {
     let mut labels = context.workload.template.labels.clone();
     labels.insert(
         POD_NAME_LABEL.to_owned(),
@@ -137,7 +145,7 @@ fn may_be_primary(context: &SetContext<'_>, topology: &Topology, orphaned: &Orph
     let services = context
         .index
         .services_selecting(context.namespace(), &labels);
-    has_only_replicas(context, topology)
+    has_only_replicas(database, topology)
         || services
             .iter()
             .any(|service| is_for_writes(service) && service.selector.contains_key(POD_NAME_LABEL))

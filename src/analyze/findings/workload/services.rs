@@ -1,7 +1,6 @@
 //! The governing Service and the DNS names of the pods.
 
 use crate::analyze::facts::context::SetContext;
-use crate::analyze::facts::index::selects_labels;
 use crate::analyze::facts::leadership::is_disconnected;
 use crate::analyze::facts::rows;
 use crate::model::{Code, Finding, Resource, Severity, Subject, Topology, Verb};
@@ -120,12 +119,12 @@ fn selects_nothing(context: &SetContext<'_>) -> bool {
     else {
         return false;
     };
-    let by_template = selects_labels(service, &context.workload.template.labels);
+    let by_template = service.selects_labels(&context.workload.template.labels);
     let mut pods = context.pods().peekable();
     if pods.peek().is_none() {
         !by_template
     } else {
-        !pods.any(|pod| selects_labels(service, &pod.meta.labels))
+        !pods.any(|pod| service.selects_labels(&pod.meta.labels))
     }
 }
 

@@ -37,6 +37,7 @@ use crate::engine::{
     FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
     SwitchoverPath,
 };
+use crate::model::PodName;
 use crate::plan::Step;
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
@@ -49,6 +50,12 @@ pub(super) fn is_group(answers: &ProbeAnswers<'_>) -> bool {
         .parse(Server::read)
         .servers()
         .any(Server::is_group_member)
+}
+
+pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) -> Option<u32> {
+    let probed_pods = Server::read_pods(answers);
+    let server = probed_pods.answer_of(member.as_str()).ok()?;
+    semi_sync::is_source_active(server)?.then(|| semi_sync::required_acks(server))
 }
 
 type Switchover<'a> = replication::Switchover<'a, Server>;
@@ -135,6 +142,12 @@ impl Switchover<'_> {
     }
 
     fn safe_path(&self) -> Promotion<SwitchoverDetails> {
+        let after = steps::after(self);
+        let steps_until_commits = if semi_sync_settings::needs_siblings(self) {
+            after.len()
+        } else {
+            0
+        };
         Promotion {
             summary:
                 "no data loss; writes pause for a few seconds while the candidate applies the last \
@@ -148,10 +161,11 @@ impl Switchover<'_> {
                 .chain([steps::demote(self)])
                 .collect(),
             promote: vec![steps::promote(self)],
-            after: steps::after(self),
+            after,
             details: SwitchoverDetails {
                 path: Some(SwitchoverPath::Safe),
                 redirect: Redirect::AfterPromotion,
+                steps_until_commits,
                 in_one_batch: true,
                 ..SwitchoverDetails::default()
             },

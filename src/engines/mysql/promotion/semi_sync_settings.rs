@@ -28,6 +28,13 @@ fn ack_counts(switchover: &Switchover<'_>) -> (u32, u32) {
     )
 }
 
+/// Whether commits on the candidate wait for more replicas than the old primary, which is attached
+/// before the promotion.
+pub(super) fn needs_siblings(switchover: &Switchover<'_>) -> bool {
+    let old_primary_acks = u32::from(semi_sync::replica_flag(switchover.primary).is_some());
+    required_acks(switchover).is_some_and(|required| required > old_primary_acks)
+}
+
 fn count_semi_sync_replicas(siblings: &[(&MemberServer, &Server)]) -> u32 {
     siblings
         .iter()

@@ -1,7 +1,7 @@
 //! Objections to a new leader that Patroni would raise late, or not at all.
 
 use super::Switchover;
-use crate::engine::answer::one_line;
+use crate::engine::answer::{identifier, one_line};
 use crate::engines::patroni::rest::{ClusterMember, ClusterView};
 use crate::model::{Objection, PodName, Rule, SyncState, Topology};
 
@@ -92,7 +92,7 @@ fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Ve
         .member(switchover.listed_leader())
         .and_then(|listed| listed.timeline);
     for listed in cluster.members.iter().filter(|listed| !listed.is_leader()) {
-        let name = one_line(&listed.name);
+        let name = identifier(&listed.name);
         if !listed.is_streaming() {
             let state = listed
                 .state

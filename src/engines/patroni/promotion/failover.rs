@@ -14,7 +14,7 @@
 //! lock, and rewinds it otherwise.
 
 use super::{Failover, eligibility, no_dcs, steps};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::{DataLoss, FailoverDetails, MemberServer, Promotion, Redirect, Unreplicated};
 use crate::engines::patroni::rest::ClusterView;
 use crate::engines::postgres::{self, describe_data_loss};
@@ -76,7 +76,10 @@ impl Failover<'_> {
     /// No member may hold the leader lock: its holder may accept writes until the lock expires.
     fn check_lock_expired(&self, cluster: &ClusterView) -> Option<Objection> {
         let leader = cluster.members.iter().find(|listed| listed.is_leader())?;
-        let reason = format!("Patroni still has {} as the leader", one_line(&leader.name));
+        let reason = format!(
+            "Patroni still has {} as the leader",
+            identifier(&leader.name)
+        );
         let rule = "the leader lock must have expired; its ttl is 30 s by default";
         let hint = if self.is_paused() {
             "wait until it has expired"

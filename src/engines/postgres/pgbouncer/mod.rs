@@ -5,7 +5,7 @@
 //! Tested with PgBouncer 1.24.
 
 use super::operations::{DISCONNECT_POOLS, PAUSE_POOLS, RESUME_POOLS, VERIFY_POOLS};
-use crate::engine::answer::{self, one_line, stdout_of};
+use crate::engine::answer::{self, identifier, stdout_of};
 use crate::engine::operation::{Definition, Parameter};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, ContainerSpec, POOLER_PROBE, Pod, Probe, ProbeOutput};
@@ -110,10 +110,10 @@ pub fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Console, String> {
         };
         let name = cell("name").filter(|name| *name != NAME)?;
         Some(Pool {
-            name: one_line(name),
-            host: one_line(cell("host").unwrap_or_default()),
-            port: one_line(cell("port").unwrap_or("5432")),
-            database: one_line(cell("database").unwrap_or(if name == FALLBACK {
+            name: identifier(name),
+            host: identifier(cell("host").unwrap_or_default()),
+            port: identifier(cell("port").unwrap_or("5432")),
+            database: identifier(cell("database").unwrap_or(if name == FALLBACK {
                 "postgres"
             } else {
                 name

@@ -31,7 +31,7 @@ use crate::engine::{
     ElectionDetails, FailedPrimary, FailoverDetails, MemberServer, OldPrimary, ProbeAnswers,
     Promotion, PromotionMethods, PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
 };
-use crate::model::{Known, Probe};
+use crate::model::{Known, PodName, Probe};
 
 #[cfg(test)]
 mod tests;
@@ -48,6 +48,12 @@ pub(in crate::engines) const PROMOTION_PROBES: [&str; 2] =
 
 type Switchover<'a> = replication::Switchover<'a, Server>;
 pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
+
+pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) -> Option<u32> {
+    let probed_pods = Server::read_pods(answers);
+    let server = probed_pods.answer_of(member.as_str()).ok()?;
+    super::sync::rule(server).map(|rule| rule.wanted)
+}
 
 impl Replication for Server {
     type Details = Details;

@@ -125,11 +125,8 @@ impl Switchover<'_> {
     pub(super) fn host(&self) -> Option<String> {
         let old = &self.from.pod.name;
         let new = &self.request.candidate.pod.name;
-        let upstream = self
-            .candidate
-            .wal_receiver
-            .as_ref()
-            .and_then(|receiver| receiver.sender_host.as_deref());
+        let receiver = self.candidate.wal_receiver.as_ref();
+        let upstream = receiver.and_then(|receiver| receiver.sender_host.as_deref());
         let own = self.request.candidate.host.as_deref();
         // The governing Service differs if the members are in different StatefulSets.
         let in_same_domain = || {
@@ -140,7 +137,20 @@ impl Switchover<'_> {
                 .unwrap_or(labels[0]);
             Some(format!("{new}.{}", labels.join(".")))
         };
-        in_same_domain().or_else(|| own.map(str::to_owned))
+        let Some(host) = in_same_domain() else {
+            return own.map(str::to_owned);
+        };
+
+        // While the pod is down, a Service in a namespace `db` would answer for `db-1.db`, and get
+        // the password of the standbys.
+        let is_needed =
+            receiver.is_some_and(|receiver| receiver.depends_on_host_name == Some(true));
+        match own {
+            Some(full) if !is_needed && full.starts_with(&format!("{host}.")) => {
+                Some(full.to_owned())
+            }
+            Some(_) | None => Some(host),
+        }
     }
 
     /// Returns `synchronous_standby_names` for the new roles, with the old primary in place of the

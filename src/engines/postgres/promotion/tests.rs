@@ -646,3 +646,19 @@ fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
     assert!(!steps("") && !steps("*") && !steps("ANY 1 (db_0, db_2)"));
     assert!(steps("db_0") && steps("2 (db_0, db_2)"));
 }
+
+#[test]
+fn a_short_host_name_is_completed_unless_the_login_depends_on_it() {
+    for (current, is_needed, planned) in [
+        ("db-0.db", false, "db-1.db.shop.svc"),
+        ("db-0.db.shop", false, "db-1.db.shop.svc"),
+        ("db-0.db.shop.svc.corp", false, "db-1.db.shop.svc.corp"),
+        ("db-0.db", true, "db-1.db"),
+    ] {
+        let mut scene = Scene::new().with(1, "/wal_receiver/sender_host", json!(current));
+        scene.0[1]["wal_receiver"]["depends_on_host_name"] = json!(is_needed);
+        let steps = format!("{:?}", scene.promotion(SwitchoverPath::Safe, "postgres:17"));
+        assert!(steps.contains(&format!("[\"{planned}\", ")), "{steps}");
+        assert_eq!(steps.contains("\"db-1.db\""), is_needed, "{steps}");
+    }
+}

@@ -26,11 +26,10 @@ mod sentinel_switchover;
 #[cfg(test)]
 mod tests;
 
+use super::cluster::ClusterView;
 use super::former_pods::{Former, forget};
 use super::server::Server;
-use super::topology::{
-    Details, ProbedPod, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods,
-};
+use super::topology::{Details, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
 use crate::engine::replication::{self, Replication};
 use crate::engine::{
     FailoverDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionMethods,
@@ -42,6 +41,12 @@ pub(super) use eligibility::is_on_pvc;
 pub(super) use failover::{HELPER_POD_TIMEOUT, demote};
 pub(super) use repair::repair;
 pub(super) use sentinel_switchover::FENCE_REPLICAS;
+
+pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) -> Option<u32> {
+    let probed_pods = Server::read_pods(answers);
+    let server = probed_pods.answer_of(member.as_str()).ok()?;
+    server.min_replicas.value().copied()
+}
 
 type Switchover<'a> = replication::Switchover<'a, Server>;
 type Failover<'a> = replication::Failover<'a, Server>;
@@ -77,10 +82,26 @@ fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
     if is_cluster(switchover.probed_pods) {
         cluster_failover::promotion(switchover)
     } else if has_sentinels(switchover.probed_pods) {
-        sentinel_switchover::promotion(switchover)
+        awaiting_replicas(sentinel_switchover::promotion(switchover), switchover, 0)
     } else {
-        failover_command::promotion(switchover)
+        // `FAILOVER` itself attaches the old master.
+        awaiting_replicas(failover_command::promotion(switchover), switchover, 1)
     }
+}
+
+/// Extends the pause if the new master refuses writes with the replicas that are `attached` by its
+/// promotion.
+fn awaiting_replicas(
+    mut promotion: Promotion<SwitchoverDetails>,
+    switchover: &Switchover<'_>,
+    attached: u32,
+) -> Promotion<SwitchoverDetails> {
+    if let Known::Value(required) = switchover.candidate.min_replicas
+        && required > attached
+    {
+        promotion.details.steps_until_commits = promotion.after.len();
+    }
+    promotion
 }
 
 fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
@@ -233,17 +254,15 @@ pub(super) fn saved_as_master(
     Some("its configuration file has no replicaof; add that line".to_owned())
 }
 
-/// Returns the master of a replica's shard in a Redis Cluster.
+/// Returns the master of a replica's shard in a Redis Cluster. Every node lists all shards, so
+/// neither of the two needs to respond.
 pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let own = probed_pods
+    let view = ClusterView::of(&probed_pods);
+    let probed = probed_pods
         .iter()
-        .find(|probed| probed.name() == candidate.0)?
-        .node()?;
-    let master = own.master.as_deref()?;
-    let is_master = |probed: &&ProbedPod<'_>| probed.node().is_some_and(|node| node.id == master);
-    probed_pods
-        .iter()
-        .find(is_master)
-        .map(|probed| probed.pod.name())
+        .find(|probed| probed.name() == candidate.0)?;
+    let master_id = view.node_of(probed)?.node.master.as_deref()?;
+    let master = view.probed_pod(view.nodes.get(master_id)?)?;
+    Some(master.pod.name())
 }

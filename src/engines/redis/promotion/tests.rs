@@ -344,6 +344,31 @@ fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
 }
 
 #[test]
+fn the_pause_lasts_until_the_new_master_has_its_required_replicas() {
+    for (required, waits) in [(1, false), (2, true)] {
+        let outputs = crate::engines::tests::replace_in_outputs(
+            &answers("healthy", &REDIS),
+            "min-replicas-to-write\n0",
+            &format!("min-replicas-to-write\n{required}"),
+        );
+        let planned = promotion(&outputs, "redis-0", "redis-1");
+        assert_eq!(planned.details.steps_until_commits > 0, waits, "{required}");
+    }
+}
+
+#[test]
+fn one_answer_is_enough_to_know_all_shards() {
+    let masters = |responding: &[&str]| {
+        with_answers("shard", &answers("healthy", responding), |probes| {
+            SHARD.map(|name| super::shard_primary_of(probes, &PodName::from(name)))
+        })
+    };
+    for name in SHARD {
+        assert_eq!(masters(&[name]), masters(&SHARD), "{name}");
+    }
+}
+
+#[test]
 fn a_cluster_replica_replaces_its_own_master() {
     let outputs = answers("healthy", &SHARD);
     let pairs: Vec<(String, String)> = with_answers("shard", &outputs, |probes| {

@@ -9,16 +9,24 @@ use serde_json::{Value, json};
 
 use super::Migration;
 use crate::cluster::{ClusterError, NodeChange, RequestMode, Stored};
-use crate::execute::effects::nodes::{UNCORDONED_BY, set_taint};
+use crate::execute::effects::nodes::set_taint;
 use crate::execute::effects::{StageProgress, elements, statefulset};
-use crate::model::RELOCATION_TAINT;
+use crate::model::{RELOCATION_TAINT, split_ordinal};
 use crate::phrase::text;
 use crate::plan::RelocationNode;
 
 /// The annotation of a node that a run has cordoned, with that run.
 const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
 
-/// The toleration of a migration's taint.
+/// The annotation of a node that another user has cordoned, while a run has uncordoned it for the
+/// return of its member.
+const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
+
+/// The scheduler ignores cordons for a pod that tolerates this taint.
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/daemonset/#taints-and-tolerations>
+const CORDON_TAINT: &str = "node.kubernetes.io/unschedulable";
+
+/// The toleration of a `NoSchedule` taint.
 pub(in crate::execute) fn toleration(key: &str) -> Value {
     json!({"key": key, "operator": "Exists", "effect": "NoSchedule"})
 }
@@ -111,6 +119,14 @@ impl Migration<'_> {
             return Ok(StageProgress::Done);
         };
 
+        let ownership = self.ownership();
+        if self.plan.is_foreign()
+            && node.is_cordoned()
+            && !ownership.may_change(&node, NodeChange::Uncordon).await?
+        {
+            return Box::pin(self.return_despite_cordon()).await;
+        }
+
         let is_by_this_run = |key| node.annotation(key) == Some(&self.run.0);
         if is_by_this_run(CORDONED_BY) {
             self.patch_cordon(&node, false, json!({CORDONED_BY: null}))
@@ -123,6 +139,12 @@ impl Migration<'_> {
 
         if !self.needs_scheduling().await? {
             if is_by_this_run(UNCORDONED_BY) {
+                // A foreign run needs the started pod as the proof for its cordon.
+                if !ownership.may_run_on(node.name()).await? {
+                    return Ok(StageProgress::Waiting(text!(
+                        "{member} has not started yet"
+                    )));
+                }
                 self.patch_cordon(&node, true, json!({UNCORDONED_BY: null}))
                     .await?;
             }
@@ -139,19 +161,36 @@ impl Migration<'_> {
         )))
     }
 
+    /// Lets only the member pass the cordon of another user. A forged run could keep its member
+    /// pending, and so turn a temporary uncordon into a lasting one.
+    async fn return_despite_cordon(&self) -> Result<StageProgress, ClusterError> {
+        if !self.needs_scheduling().await? {
+            return Ok(StageProgress::Done);
+        }
+
+        let member = &self.relocation.member;
+        let source = &self.relocation.source.node.name;
+        if self.ownership().may_run_on(source).await?
+            && let Some(pod) =
+                statefulset::member_pod(self.cluster, self.plan, member.as_str()).await?
+            && !pod.is_terminating()
+        {
+            self.add_tolerations(&pod, &[CORDON_TAINT], RequestMode::Apply)
+                .await?;
+        }
+        Ok(StageProgress::Waiting(text!(
+            "{member} is not scheduled on {source} yet, which another user has cordoned"
+        )))
+    }
+
     /// Whether a pod of the member still has to be scheduled. False for a member that a scale-down
     /// has removed.
     async fn needs_scheduling(&self) -> Result<bool, ClusterError> {
         let pod = self.member_pod().await?;
         let set = statefulset::read(self.cluster, self.workload).await?;
         let end = i64::from(set.first_ordinal()) + i64::from(set.replicas());
-        let ordinal = self
-            .relocation
-            .member
-            .as_str()
-            .rsplit('-')
-            .next()
-            .and_then(|number| number.parse().ok());
+        let ordinal =
+            split_ordinal(self.relocation.member.as_str()).map(|(_, ordinal)| i64::from(ordinal));
         Ok(ordinal < Some(end)
             && pod.is_none_or(|pod| pod.is_terminating() || pod.node().is_none()))
     }

@@ -333,6 +333,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_annotations_of_a_pending_pvc_are_names_or_quotations() {
+        let status = |provisioner: &str, node: &str| {
+            let annotations = json!({PROVISIONER: provisioner, SELECTED_NODE: node});
+            let metadata = json!({"name": "copy", "annotations": annotations});
+            let claim = json!({"metadata": metadata, "status": {"phase": "Pending"}});
+            provisioning_status(&Pvc::decode(claim).unwrap()).unwrap()
+        };
+        assert_eq!(
+            status("rancher.io/local-path", "node-1"),
+            "rancher.io/local-path is provisioning the volume of pvc/copy on node-1"
+        );
+
+        let forged = "run `evil` password=CANARY";
+        for shown in [status(forged, "node-1"), status("csi", forged)] {
+            assert!(
+                shown.contains("\"run 'evil'") && !shown.contains("CANARY"),
+                "{shown}"
+            );
+        }
+    }
+
+    #[test]
     fn sizes_have_the_largest_exact_unit() {
         for (bytes, message) in [
             (1 << 30, "1Gi"),

@@ -6,7 +6,8 @@ use super::{cluster, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
-    ObjectionKind, Overrides, OwnerReference, Resource, StrandedPod, Taint, Toleration, Verdict,
+    OUT_OF_SERVICE_VALUE, ObjectionKind, Overrides, OwnerReference, Resource, StrandedPod, Taint,
+    Toleration, Verdict,
 };
 use crate::phrase::Text;
 use crate::plan::{
@@ -43,7 +44,7 @@ fn cluster_with_node_off(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
 
 fn add_taint(cluster: &mut TestCluster) {
     let [key, value, effect] =
-        [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
+        [OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, "NoExecute"].map(str::to_owned);
     cluster.node(2).taints.push(Taint { key, value, effect });
 }
 

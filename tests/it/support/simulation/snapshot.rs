@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use kubectl_stateful::model::{
     AddressList, AddressListKind, Answer, Claim, ClaimReference, ClaimTemplate, Condition,
     ContainerSpec, ContainerState, Endpoint, HELPER_LABEL, Heartbeat, Meta, Node, NodeTerm,
-    OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OwnerReference, Phase, Pod, PodTemplate,
-    ProbeOutput, RETAINED_LABEL, REVISION_LABEL, Requirement, SWAPPED_LABEL, Selector, Service,
-    Snapshot, StorageClass, Taint, Volume, Workload, WorkloadStatus,
+    OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, OwnerReference, Phase, Pod,
+    PodTemplate, ProbeOutput, RETAINED_LABEL, REVISION_LABEL, Requirement, SWAPPED_LABEL, Selector,
+    Service, Snapshot, StorageClass, Taint, Volume, Workload, WorkloadStatus,
 };
 use kubectl_stateful::plan::RequiredReads;
 
@@ -346,9 +346,14 @@ impl World {
             } else {
                 "NoSchedule"
             };
+            let value = if key == OUT_OF_SERVICE_TAINT {
+                OUT_OF_SERVICE_VALUE
+            } else {
+                "uid-0"
+            };
             Taint {
                 key: key.clone(),
-                value: "uid-0".into(),
+                value: value.into(),
                 effect: effect.into(),
             }
         });

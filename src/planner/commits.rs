@@ -1,0 +1,74 @@
+//! Writes that need replicas: for clients, a pause lasts until enough of those are connected.
+
+use super::Situation;
+use crate::model::{Code, PodName, Role, SyncState, Verdict};
+use crate::plan::{Check, MemberIs, Outage};
+
+/// How many replicas the writes of a member need while it is the primary.
+fn required_replicas(situation: &Situation<'_>, member: &PodName) -> usize {
+    if let Some(rule) = &situation.topology.sync
+        && situation.is_primary(member)
+    {
+        return rule.wanted as usize;
+    }
+    let Some(promoter) = &situation.engine.promoter else {
+        return 0;
+    };
+    let required = situation.with_answers(|answers| (promoter.required_replicas)(answers, member));
+    required.unwrap_or_default() as usize
+}
+
+/// The check that ends the pause of a primary that restarts. `None` if its writes need no replicas,
+/// or lack them already.
+pub(super) fn check_after_restart(situation: &Situation<'_>, member: &PodName) -> Option<Check> {
+    if !situation.is_primary(member)
+        || required_replicas(situation, member) == 0
+        || judge(situation, member) != Verdict::Holds
+    {
+        return None;
+    }
+    Some(Check::Member(member.clone(), MemberIs::Committing))
+}
+
+/// Whether the other replicas are too few for the writes of a primary.
+pub(super) fn depend_on(situation: &Situation<'_>, primary: &PodName, replica: &PodName) -> bool {
+    let others = situation.topology.members.iter().filter(|member| {
+        member.pod != *replica
+            && member.role.value() == Some(&Role::Replica)
+            && member.sync != Some(SyncState::Async)
+    });
+    others.count() < required_replicas(situation, primary)
+}
+
+/// The outage of the phase in which a failover attaches the other replicas. If those are too few,
+/// the engine refuses the failover, lifts the requirement or announces the delay.
+pub(super) fn outage_after_failover(
+    situation: &Situation<'_>,
+    candidate: &PodName,
+    siblings: &[PodName],
+) -> Option<Outage> {
+    let required = required_replicas(situation, candidate);
+    (1..=siblings.len())
+        .contains(&required)
+        .then_some(Outage::CommitsWait)
+}
+
+/// Judges [`MemberIs::Committing`].
+pub(super) fn judge(situation: &Situation<'_>, primary: &PodName) -> Verdict {
+    let topology = &situation.topology;
+    if !topology.has_role(primary) {
+        return Verdict::unknown(format!("the role of {primary} is unknown"));
+    }
+    if let Some(rule) = &topology.sync
+        && let Some(confirming) = rule.too_few()
+    {
+        return Verdict::not_yet(format!(
+            "{primary} has {confirming} of {} synchronous replicas",
+            rule.wanted
+        ));
+    }
+    match topology.finding_about(primary, Code::MinReplicasUnmet) {
+        Some(finding) => Verdict::not_yet(finding.message()),
+        None => Verdict::Holds,
+    }
+}
