@@ -50,6 +50,7 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	EXCHANGE=1 tests/bench/restart
 	tests/bench/exchange
 	tests/bench/pooler
+	tests/bench/rebuild
 	tests/bench/migrate
 	tests/bench/mover
 

@@ -49,6 +49,9 @@ impl Info {
             if let Some(Obstacle::NoProgram { program, .. }) = &mut output.obstacle {
                 mask(program);
             }
+            if let Some(Obstacle::NoSetting { setting, .. }) = &mut output.obstacle {
+                mask(setting);
+            }
         }
     }
 }

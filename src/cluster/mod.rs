@@ -36,7 +36,7 @@ pub(crate) use exec::ExecRequest;
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
-pub(crate) use ownership::{NamedBy, NodeChange, Ownership};
+pub(crate) use ownership::{NamedBy, NodeChange, Ownership, USED_ON_ANNOTATION};
 pub(crate) use stopwatch::Stopwatch;
 pub(crate) use stored::{Pv, Pvc, Stored, elements};
 
@@ -70,6 +70,7 @@ pub struct Cluster {
     pending: pending::PendingRequests,
     idle_shells: exec::IdleShells,
     used_nodes: ownership::UsedNodes,
+    warnings: RefCell<Vec<String>>,
 }
 
 /// The requests so far.
@@ -106,6 +107,7 @@ impl Cluster {
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
             used_nodes: ownership::UsedNodes::default(),
+            warnings: RefCell::default(),
             idle_shells: exec::IdleShells::default(),
         })
     }
@@ -132,8 +134,21 @@ impl Cluster {
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
             used_nodes: ownership::UsedNodes::default(),
+            warnings: RefCell::default(),
             idle_shells: exec::IdleShells::default(),
         }
+    }
+
+    /// Records what a change has left to the user. It is shown when the run ends.
+    pub(crate) fn warn(&self, warning: String) {
+        let mut warnings = self.warnings.borrow_mut();
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        self.warnings.take()
     }
 
     fn client(&self) -> Client {

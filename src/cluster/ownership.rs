@@ -19,6 +19,9 @@ use crate::model::{
 };
 use crate::phrase::text;
 
+/// The annotation of the old PV of a migration with the node on which its member has run.
+pub(crate) const USED_ON_ANNOTATION: &str = "kubectl-stateful.io/used-on";
+
 /// The start of the names of helper pods and copy pods.
 const CREATED_PREFIX: &str = "kubectl-stateful-";
 
@@ -85,6 +88,14 @@ pub(crate) struct OwnedNode<'a> {
 
 impl OwnedVolume<'_> {
     pub(crate) async fn patch(self, patch: Value) -> Result<Pv, ClusterError> {
+        // Any namespace could then bind the PV, with the files that this one has left on it.
+        let is_unbinding = patch.pointer("/spec/claimRef").is_some_and(Value::is_null);
+        if is_unbinding && self.ownership.named_by == NamedBy::ForeignJournal {
+            return Err(ClusterError::Blocked(text!(
+                "pv/{} keeps its claimRef, because the run was not recorded on this machine",
+                self.read.name()
+            )));
+        }
         self.api().send_conditional_patch(self.read, patch).await
     }
 
@@ -251,6 +262,23 @@ impl<'a> Ownership<'a> {
             NamedBy::User => Ok(true),
             NamedBy::ForeignJournal => self.uses_node(node).await,
         }
+    }
+
+    /// Whether a member may tolerate the cordon of a node. Its pod there may be gone by then.
+    pub(crate) async fn may_return_to(&self, node: &str) -> Result<bool, ClusterError> {
+        if self.may_run_on(node).await? {
+            return Ok(true);
+        }
+
+        let sets = self.read_sets().await?;
+        let volumes = self
+            .cluster
+            .cluster_scoped::<PersistentVolume>()
+            .list()
+            .await?;
+        Ok(volumes.iter().any(|volume| {
+            volume.annotation(USED_ON_ANNOTATION) == Some(node) && self.is_claimed_by(volume, &sets)
+        }))
     }
 
     /// Fails if a taint would keep the scheduler from placing a created pod on a node.

@@ -3,6 +3,8 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::RandomState;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
@@ -11,11 +13,15 @@ use tokio::time::Instant;
 use super::{Collected, Probing, ReadRequest, read_recipients, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
+use crate::engine::separate_configurations;
 use crate::engines;
 use crate::model::{
     Answer, ContainerName, Database, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
-    RecipientKind, Resource, Snapshot, Uid, Workload, split_ordinal,
+    RecipientKind, Resource, Script, Snapshot, Uid, Workload, split_ordinal,
 };
+
+/// The timeout of the second attempt to read a configuration.
+const CONFIGURATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How many members of a namespace are queried concurrently. Each query holds a connection of the
 /// API server and of a kubelet.
@@ -40,6 +46,9 @@ const MAX_KEPT_BYTES: usize = 256 << 20;
 
 /// Answers up to this size are always kept.
 const SMALL_ANSWER_BYTES: usize = 64 << 10;
+
+/// The key of the digests of configured values. It never leaves this process.
+static DIGEST_KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// The timeouts of a group of similar queries: one for each, and one for the group while nothing
 /// responds.
@@ -266,7 +275,7 @@ async fn run_probes(
         .filter(|query| RecipientKind::needed_by(&query.probe.argv) == Some(kind))
         .cloned()
         .collect();
-    let mut snapshot = Box::pin(send_probes(cluster, request, queries)).await;
+    let mut snapshot = Box::pin(send_patiently(cluster, request, queries)).await;
 
     let mut by_namespace: BTreeMap<Namespace, Vec<PendingProbe>> = BTreeMap::new();
     for query in repeatable {
@@ -292,7 +301,45 @@ async fn run_probes(
             repeated.push(query);
         }
     }
-    snapshot.merge(Box::pin(send_probes(cluster, request, repeated)).await);
+    snapshot.merge(Box::pin(send_patiently(cluster, request, repeated)).await);
+    separate_configurations(&mut snapshot.probes, &*DIGEST_KEY);
+    snapshot
+}
+
+/// Like [`send_probes`], but a plan gives slow queries of the configuration more time: it can carry
+/// only the entries that it knows. If a member does not respond, a failover may be due, which needs
+/// none.
+async fn send_patiently(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    mut queries: Vec<PendingProbe>,
+) -> Snapshot {
+    if !request.preconditions {
+        return Box::pin(send_probes(cluster, request, queries)).await;
+    }
+
+    let mut snapshot = Box::pin(send_probes(cluster, request, queries.clone())).await;
+    let has_failed = |output: &ProbeOutput| matches!(output.answer, Answer::Failed(_));
+    let is_cut_off = |output: &ProbeOutput| match &output.answer {
+        Answer::Ended { stdout, .. } => stdout.ends_with(Script::CUT_OFF),
+        Answer::Failed(_) => false,
+    };
+    queries.retain(|query| {
+        snapshot
+            .probes
+            .iter()
+            .any(|output| query.has_output(output) && is_cut_off(output))
+    });
+    if queries.is_empty() || snapshot.probes.iter().any(has_failed) {
+        return snapshot;
+    }
+
+    let patient = ReadRequest {
+        probe: Probing::Within(CONFIGURATION_TIMEOUT),
+        ..request.clone()
+    };
+    snapshot.probes.retain(|output| !is_cut_off(output));
+    snapshot.merge(Box::pin(send_probes(cluster, &patient, queries)).await);
     snapshot
 }
 
@@ -414,15 +461,18 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
         else {
             continue;
         };
-        queries.extend(
-            engine
-                .probes(set, pod, &container)
-                .into_iter()
-                .map(|probe| PendingProbe {
-                    pod: pod.clone(),
-                    probe,
-                }),
-        );
+        let mut probes = if request.configuration {
+            engine.probes_with_configuration(set, pod, &container)
+        } else {
+            engine.probes(set, pod, &container)
+        };
+        if request.preconditions {
+            probes.extend(engine.precondition_probe(&container));
+        }
+        queries.extend(probes.into_iter().map(|probe| PendingProbe {
+            pod: pod.clone(),
+            probe,
+        }));
     }
     // Lower ordinals first: if all members of one system hang, the others are still queried in
     // time.

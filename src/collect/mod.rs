@@ -45,6 +45,7 @@ const MISSING_POD_LOOKUPS: usize = 8;
 
 /// Selects the objects and probes of a snapshot.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct ReadRequest {
     /// The namespaces.
     pub scope: Scope,
@@ -56,6 +57,10 @@ pub struct ReadRequest {
     pub node: Option<NodeName>,
     /// Whether databases are queried.
     pub probe: Probing,
+    /// Whether the queries include the state that does not replicate.
+    pub configuration: bool,
+    /// Whether they include the preconditions of a plan.
+    pub preconditions: bool,
     /// Whether kubelets are queried for the usage of volumes.
     pub usage: bool,
     /// Whether VolumeAttachments, CSINodes and the heartbeats of failed nodes are read.
@@ -77,6 +82,8 @@ impl ReadRequest {
             labels: None,
             node: None,
             probe: Probing::No("not queried".to_owned()),
+            configuration: false,
+            preconditions: false,
             usage: false,
             attachments: false,
             container: None,

@@ -152,6 +152,24 @@ pub(super) async fn drain(
     command.report(&outline, started.elapsed())
 }
 
+/// Whether a drain is known to have left no member on its node. It changes nothing.
+pub(super) async fn is_finished(
+    migrations: Migrations<'_>,
+    settings: &plan::Drain,
+    scope: Scope,
+) -> bool {
+    let command = DrainCommand {
+        migrations,
+        settings,
+        scope,
+        interrupt: &Interrupt::default(),
+    };
+    command
+        .remaining()
+        .await
+        .is_ok_and(|members| members.is_empty())
+}
+
 fn require_none(remaining: &[String], settings: &plan::Drain) -> Result<(), Failure> {
     let message = format!(
         "{} is not drained: it keeps {}",
@@ -843,8 +861,14 @@ impl Runs for Confirmed<'_> {
                 return Err(Failure::refused(why));
             };
 
+            let shown = self.shown.remove(position);
+            self.command
+                .migrations
+                .change
+                .confirm_new_caveats(&plan, &shown.caveats)?;
+
             // The executor repeats the preflight, whose overrides only the shown plan has.
-            let mut accepted = self.shown.remove(position).accepted;
+            let mut accepted = shown.accepted;
             accepted.retain(|shown| matches!(shown.rule, Rule::NextPod | Rule::Room));
             plan.accepted.extend(accepted);
         }

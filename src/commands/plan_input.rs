@@ -176,6 +176,8 @@ impl PlanInput {
             labels: None,
             node: None,
             probe: Probing::Repeatedly(self.probe_timeout),
+            configuration: true,
+            preconditions: true,
             usage: self.usage,
             attachments: self.attachments,
             container: self.container.clone(),

@@ -512,6 +512,7 @@ impl PromoteCommand<'_> {
         }
 
         let found = candidates(situation, self.request)
+            .map_err(|refusal| refusal.with_candidate(situation, requested, self.request))
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let eligible: Vec<&Candidate> = found
             .iter()
@@ -527,9 +528,9 @@ impl PromoteCommand<'_> {
         ));
         ui.print_stderr("\n");
         let Some(chosen) = chosen else {
-            return Err(self
-                .change
-                .refusal_failure(&no_candidate_refusal(situation, &found)));
+            let refusal = no_candidate_refusal(situation, &found)
+                .with_untested_engine(situation, self.change.unverified);
+            return Err(self.change.refusal_failure(&refusal));
         };
 
         // In a failover writes are down, and the first candidate loses the least.
@@ -568,7 +569,9 @@ impl PromoteCommand<'_> {
         let now = (self.change.context.now)();
         let situation = self.situation(&snapshot)?;
         let plan = promote(&situation, to, self.request, run_id(now), now);
-        let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
+        let mut plan = plan
+            .map_err(|refusal| refusal.with_untested_engine(&situation, self.change.unverified))
+            .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let note = self.blocked_helper_pod(&plan, &snapshot).await;
         plan.interim_notes.extend(note.map(Text::from));
         let unmeasured = self.change.free_space_notes(&plan, &snapshot);
@@ -623,8 +626,17 @@ impl PromoteCommand<'_> {
 
 /// The refusal if no member can be promoted.
 fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refusal {
+    // One candidate is enough, so the final objections to another one must not hide its fixes.
+    let mut shown: Vec<&Candidate> = found
+        .iter()
+        .filter(|candidate| !candidate.is_ruled_out())
+        .collect();
+    if shown.is_empty() {
+        shown.extend(found);
+    }
+
     let mut objections = Vec::new();
-    for objection in found.iter().flat_map(|candidate| &candidate.objections) {
+    for objection in shown.iter().flat_map(|candidate| &candidate.objections) {
         if !objections.contains(objection) {
             objections.push(objection.clone());
         }

@@ -116,8 +116,12 @@ fn failed(so_far: Summary, failure: &Failure, flags: &Flags) -> Summary {
     let reason = |objection: &Objection| Reason {
         check: objection.rule,
         text: objection.full_reason().render(flags),
-        fix: objection.fix.as_ref().map(|hint| hint.render(flags)),
-        allow: objection.rule.allow().map(|word| word.to_string()),
+        fix: objection
+            .offered_fix(&failure.objections)
+            .map(|hint| hint.render(flags)),
+        allow: objection
+            .offered_override(&failure.objections)
+            .map(|word| word.to_string()),
     };
     Summary {
         outcome: match failure.kind {

@@ -72,6 +72,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let names = find_all(&args.names, context, &cluster).await?;
     let scope = context.namespaces.scope(&cluster);
     let request = ReadRequest {
+        configuration: true,
+        preconditions: false,
         scope: scope.clone(),
         names,
         labels: None,

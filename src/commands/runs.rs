@@ -16,7 +16,9 @@ use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl, text};
-use crate::plan::{Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef};
+use crate::plan::{
+    Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef,
+};
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
 use crate::view::run_list::RunList;
@@ -194,6 +196,18 @@ async fn resume_selected(
     }
     // No override applies: the command itself does the same, with the options of its user.
     if !run.has_resumable_sequence() {
+        if let Some(drain) = run.plan.drain() {
+            let migrations =
+                Migrations::resumed(change, &run.plan, &drain.options, allow.overrides());
+            let scope = drain_scope(&run.plan, drain);
+            if Box::pin(super::drain::is_finished(migrations, drain, scope)).await {
+                change.context.ui.status(&format!(
+                    "the drain of run {} has no member left to move",
+                    run.plan.id
+                ));
+                return Ok(());
+            }
+        }
         let part = sequence.touches().iter().join(" and ");
         let message = format!(
             "run {} was not recorded on this machine, and names {part}",
@@ -230,6 +244,14 @@ async fn resume_selected(
             failure
         }
     })
+}
+
+fn drain_scope(plan: &Plan, drain: &Drain) -> Scope {
+    if drain.all_namespaces {
+        Scope::All
+    } else {
+        Scope::One(plan.workload.namespace.clone())
+    }
 }
 
 /// The latest run, if it has ended and belongs to a sequence that may have further runs.
@@ -272,11 +294,7 @@ async fn continue_sequence(
             Box::pin(migrations(options).migrate(&workload().await?, pod, interrupt)).await
         }
         Sequence::Drain(drain) => {
-            let scope = if drain.all_namespaces {
-                Scope::All
-            } else {
-                Scope::One(plan.workload.namespace.clone())
-            };
+            let scope = drain_scope(plan, drain);
             Box::pin(super::drain::drain(
                 migrations(&drain.options),
                 drain,

@@ -140,6 +140,7 @@ fn build_plan(
     }
     let now = (change.context.now)();
     scale_down(&situation, request, run_id(now), now)
+        .map_err(|refusal| refusal.with_untested_engine(&situation, change.unverified))
         .map_err(|refusal| change.refusal_failure(&refusal))
 }
 

@@ -34,6 +34,28 @@ pub(crate) fn stdout_of<'a>(
     }
 }
 
+/// Whether a server has refused the login of a probe.
+pub(super) fn is_rejected_login(answer: &Answer) -> bool {
+    const REJECTIONS: [&str; 11] = [
+        "authentication failed",
+        "access denied for user",
+        "wrongpass invalid",
+        "noauth authentication",
+        "pg_hba.conf",
+        "fatal:  role \"",
+        "insecure transport",
+        "too many clients",
+        "too many connections",
+        "remaining connection slots",
+        "max number of clients",
+    ];
+    let Answer::Ended { stdout, stderr, .. } = answer else {
+        return false;
+    };
+    let text = format!("{stdout}{stderr}").to_ascii_lowercase();
+    REJECTIONS.iter().any(|words| text.contains(words))
+}
+
 /// Describes a failed command by its exit code and error message.
 fn error_text(exit_code: i32, stderr: &str) -> String {
     match Answer::error_message(stderr) {

@@ -7,6 +7,7 @@
 pub(crate) mod addition;
 pub(crate) mod answer;
 pub(crate) mod condition;
+pub(crate) mod configuration;
 pub(crate) mod fingerprint;
 mod masking;
 pub(crate) mod operation;
@@ -34,6 +35,7 @@ use fingerprint::Recognition;
 
 pub(crate) use addition::Joining;
 pub use addition::{Addition, AdditionMethod, AdditionRequest, OldVolume};
+pub use configuration::separate_configurations;
 pub use fingerprint::Evidence;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
@@ -95,6 +97,11 @@ pub struct Engine {
     pub(crate) operations: Operations,
     /// One judge for each type of checks in its steps.
     pub(crate) conditions: &'static [condition::Judge],
+    /// The probe that only plans need, because it is too costly for `status`. It tests the logins
+    /// for replication by new connections, so the preflight does not list those as unchecked.
+    pub(crate) precondition_probe: Option<fn(&ContainerName) -> Probe>,
+    /// `None` if the state that does not replicate is not compared.
+    pub(crate) configurator: Option<configuration::Configurator>,
     pub restart: Restart,
     pub addition: AdditionMethod,
     pub(crate) removal: RemovalMethod,
@@ -117,6 +124,8 @@ pub struct Copies {
     pub are_full: bool,
     /// Whether privileged users can write to a replica.
     pub accept_privileged_writes: bool,
+    /// Whether a replica that starts empty gets all data from its primary by itself.
+    pub resync_empty_replica: bool,
     pub follow_empty: FollowEmpty,
 }
 
@@ -134,6 +143,7 @@ impl Copies {
     pub(crate) const USUAL: Self = Self {
         are_full: true,
         accept_privileged_writes: false,
+        resync_empty_replica: false,
         follow_empty: FollowEmpty::Never,
     };
 }
@@ -177,6 +187,8 @@ impl Engine {
         console: |_, _, _| None,
         operations: Operations::NONE,
         conditions: &[],
+        precondition_probe: None,
+        configurator: None,
         restart: Restart::PLAIN,
         addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
@@ -219,6 +231,27 @@ impl Engine {
         (self.probes)(workload, pod, container)
     }
 
+    /// Like [`Self::probes`], for outputs that [`separate_configurations`] must then process.
+    pub fn probes_with_configuration(
+        &self,
+        workload: &Workload,
+        pod: &Pod,
+        container: &ContainerName,
+    ) -> Vec<Probe> {
+        let mut probes = self.probes(workload, pod, container);
+        if let Some(configurator) = &self.configurator {
+            for probe in &mut probes {
+                configurator.extend(workload, probe);
+            }
+        }
+        probes
+    }
+
+    /// The additional probe of a member before a plan is made.
+    pub fn precondition_probe(&self, container: &ContainerName) -> Option<Probe> {
+        self.precondition_probe.map(|probe| probe(container))
+    }
+
     /// The probe that prints the end of a server's log file, if it may have one.
     pub fn log_probe(&self, container: &ContainerName) -> Option<Probe> {
         let script = format!(
@@ -237,12 +270,22 @@ impl Engine {
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let mut topology = (self.read)(workload, pods, outputs);
         masking::mask_texts(&mut topology);
+        for member in &mut topology.members {
+            if let Some(pod) = pods.iter().find(|pod| pod.meta.name == member.pod.0) {
+                member.configuration = configuration::read(outputs, pod);
+            }
+        }
         for member in topology
             .members
             .iter_mut()
             .filter(|member| member.role.value().is_none())
         {
             member.obstacle = self.obstacle(&member.pod, outputs);
+            member.rejects_login = outputs.iter().any(|output| {
+                output.pod == member.pod
+                    && self.role_probes.contains(&output.id.as_str())
+                    && answer::is_rejected_login(&output.answer)
+            });
         }
         let answers = ProbeAnswers {
             pods,

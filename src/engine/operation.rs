@@ -15,6 +15,8 @@ pub(crate) struct Operations {
     pub(crate) pipes: &'static [(Definition, Definition)],
     /// Those that only revert a preparation of a promotion, and change neither roles nor data.
     pub(crate) cleanups: &'static [Definition],
+    /// Those whose command may take minutes, and limits its time itself.
+    pub(crate) slow: &'static [Definition],
     /// Those that run the server itself in a helper pod, each with the text that it logs when the
     /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
@@ -27,6 +29,7 @@ impl Operations {
         definitions: &[],
         pipes: &[],
         cleanups: &[],
+        slow: &[],
         servers: &[],
         id_lookup: |_| None,
     };

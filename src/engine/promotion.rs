@@ -56,6 +56,8 @@ pub struct FailoverManager {
     /// Returns the checks that it is not about to replace a primary. Only then may the fence of an
     /// abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
+    /// Whether a repair may promote a member if all of them are replicas.
+    pub accepts_repair: fn(&ProbeAnswers<'_>) -> bool,
     /// Returns the steps that make it forget pods that no longer exist; with `true` also if it
     /// lists none yet.
     pub forget_former_pods: fn(&ProbeAnswers<'_>, bool) -> Vec<Step>,
@@ -69,6 +71,7 @@ impl FailoverManager {
         overrules_operator: |_| false,
         check_no_other: |_| None,
         stays_primary: |_| Vec::new(),
+        accepts_repair: |_| false,
         forget_former_pods: |_, _| Vec::new(),
         quorum_loss_hint: |_| None,
     };
@@ -118,7 +121,7 @@ impl MemberServer {
     pub(crate) fn repair_hint(&self) -> String {
         format!(
             "`{}` makes all members replicate from it",
-            command("promote --to {}", &[&self.pod.name])
+            command("promote {}", &[&self.pod.name])
         )
     }
 

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::model::{Objection, Rule};
 use crate::phrase::Text;
-use crate::plan::{Check, Step};
+use crate::plan::{Check, Step, Summary};
 
 /// Plans one method. `Primary` describes the old primary, which responds or has failed.
 ///
@@ -48,9 +48,8 @@ impl PromotionMethods {
 pub struct Promotion<Details> {
     /// Reasons not to promote this candidate.
     pub objections: Vec<Objection>,
-    /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3
-    /// s".
-    pub summary: String,
+    /// The method and its cost.
+    pub summary: Summary,
     /// Notes shown with the plan, and again at the end of the run.
     pub notes: Vec<Text>,
     /// Notes that apply only until the run has finished.

@@ -44,6 +44,13 @@ impl Rebuild {
     /// The timeout for copying all data of a member.
     pub const TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
+    pub(crate) fn add_note(&mut self, note: &str) {
+        self.note = Some(match &self.note {
+            Some(earlier) => format!("{earlier}; {note}"),
+            None => note.to_owned(),
+        });
+    }
+
     pub(crate) fn refused(objection: Objection) -> Self {
         Self {
             objection: Some(objection),

@@ -150,6 +150,8 @@ pub(crate) fn observed_undo(effect: Effect, done: Check) -> Undo {
 pub struct Removal {
     /// Reasons not to remove it.
     pub objections: Vec<Objection>,
+    /// A consequence that the plan must name.
+    pub note: Option<String>,
     /// Steps while it is still running.
     pub before: Vec<Step>,
     /// Checks, right before the pod is deleted, that a drained member still has no data.

@@ -86,7 +86,7 @@ fn responding<'a, S: Replication>(
 }
 
 impl<'a, S: Replication> Switchover<'a, S> {
-    fn read(
+    pub(crate) fn read(
         answers: &'a ProbeAnswers<'a>,
         request: &'a PromotionRequest<'a>,
         probed_pods: &'a ProbedPods<'a, S, S::Details>,
@@ -202,15 +202,19 @@ pub(crate) fn not_most_advanced(other: &str, reason: String) -> Objection {
 
 /// Refuses a candidate that the other members could not find again after its restart.
 pub(crate) fn check_dns_name(candidate: &MemberServer) -> Option<Objection> {
-    candidate.host.is_none().then(|| {
-        let reason = format!(
-            "{} has no DNS name in the governing Service",
-            candidate.pod.name
-        );
+    if candidate.host.is_some() {
+        return None;
+    }
+    let name = &candidate.pod.name;
+    Some(
         Rule::Clients
-            .permanent(reason)
+            .permanent(format!("{name} has no DNS name in the governing Service"))
             .requirement("the other members need a stable DNS name to connect to it")
-    })
+            .fix(format!(
+                "the Service in spec.serviceName must exist, be headless and select {name}; if \
+                 {name} is not ready, set publishNotReadyAddresses there"
+            )),
+    )
 }
 
 impl RepairRequest<'_> {

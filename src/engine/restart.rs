@@ -2,6 +2,7 @@
 
 use super::{MemberServer, ProbeAnswers, RemovalRequest};
 use crate::model::{Objection, PodName};
+use crate::phrase::Text;
 use crate::plan::{Check, Step};
 
 /// An engine's part of a restart or migration.
@@ -13,11 +14,15 @@ pub struct Restart {
     /// Plans the step that takes a member out of service before a restart, if its shutdown does not
     /// do that. A new pod serves again.
     pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
+    /// Plans the steps that make the replicas of a member reconnect, once it is ready again.
+    pub reconnect: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Vec<Step>,
     /// Why the other members may lose data if a member whose node is down starts again with its
     /// volumes.
     pub risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     /// The state that every restart of a server loses, if it is not measured.
     pub note: Option<&'static str>,
+    /// The measured consequences and risks of stopping one member.
+    pub member_notes: fn(&ProbeAnswers<'_>, &PodName) -> Vec<Text>,
     /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `note`
     /// announces it.
     pub(crate) shutdown: Option<&'static str>,
@@ -28,8 +33,10 @@ impl Restart {
     pub(crate) const PLAIN: Self = Self {
         maintenance: |_, _| Maintenance::default(),
         drain: |_, _| None,
+        reconnect: |_, _| Vec::new(),
         risk: |_, _| None,
         note: None,
+        member_notes: |_, _| Vec::new(),
         shutdown: None,
     };
 }

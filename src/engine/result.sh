@@ -1,6 +1,7 @@
 # The result of a script that changes something is the last line of its output; all other output goes to stderr. Without a reason, the
 # last error message on stderr is the reason.
 #   ok [VALUE]        it is done, by this script or before
+#   ok warning: TEXT  the same, and the run ends with this warning
 #   again [REASON]    not yet: repeating the script may help, and does no harm
 #   failed [REASON]   refused: repeating the script does not help
 #   unknown [REASON]  it is unknown what was changed, as after a script that ends without a result
@@ -30,6 +31,7 @@ failed() { result failed "$@"; exit 1; }
 unknown() { result unknown "$@"; exit 1; }
 no_client() { failed "$@"; }
 no_credentials() { failed "$@"; }
+no_setting() { failed "missing setting $1"; }
 # Reports that the script is prepared and now waits for its counterpart in a coordinated pair.
 ready() { echo ready >&3; }
 # Reads the line that another command returned, as $received. No other program reads the standard input.

@@ -6,11 +6,12 @@ use crate::model::{ContainerName, Probe, Script};
 const CHANGE_PRELUDE: &str = include_str!("result.sh");
 
 /// The same functions in a probe, whose result is its output. [`crate::model::Obstacle`] reads the
-/// last two.
+/// last three.
 const PROBE_PRELUDE: &str = r#"failed() { printf '%s\n' "$*" >&2; exit 1; }
 again() { failed "$@"; }
 no_client() { printf '%s\n' "$*" >&2; exit 127; }
 no_credentials() { printf '%s\n' "$*" >&2; exit 77; }
+no_setting() { printf 'missing setting %s\n' "$1" >&2; exit 78; }
 "#;
 
 /// With a read-only root file system, only this is writable. Old versions of bash need it for

@@ -66,7 +66,7 @@ pub struct TransferRequest<'a> {
 #[derive(Clone)]
 pub struct Transfer {
     /// What clients notice, shown above the steps.
-    pub summary: &'static str,
+    pub clients: &'static str,
     pub notes: Vec<Text>,
     /// Steps while the leader still accepts writes.
     pub before: Vec<Step>,

@@ -215,6 +215,13 @@ pub fn is_cleanup(operation: &Operation) -> bool {
         .any(|cleanup| cleanup.name == operation.name)
 }
 
+/// Whether the operation with this name may take minutes.
+pub fn is_slow(name: &str) -> bool {
+    operations()
+        .flat_map(|all| all.slow)
+        .any(|slow| slow.name == name)
+}
+
 /// Returns the lookup that must precede an operation, if any.
 pub fn id_lookup(operation: &Operation) -> Option<IdLookup> {
     operations().find_map(|all| (all.id_lookup)(operation))

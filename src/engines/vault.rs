@@ -269,7 +269,7 @@ fn transfer(
             .fix(text!("log in there: {}", login))
     })?;
     Ok(Transfer {
-        summary: "no data loss; requests fail for about two seconds",
+        clients: "requests fail for about two seconds",
         notes: Vec::new(),
         before: Vec::new(),
         effect,

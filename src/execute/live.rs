@@ -44,6 +44,9 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout of a command. Longer operations must run in the background and be polled by a check.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Timeout of a command that cannot be polled, such as a checkpoint.
+const SLOW_COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -85,14 +88,15 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// A warning for each evicted pod that did not stop cleanly, and what helper pods have
-    /// measured.
+    /// A warning for each evicted pod that did not stop cleanly, and the reports of helper pods,
+    /// scripts and effects.
     pub fn warnings(&self) -> Vec<String> {
         self.evictions
             .borrow()
             .iter()
             .filter_map(Eviction::kill)
             .chain(self.reports.take())
+            .chain(self.cluster.take_warnings())
             .collect()
     }
 
@@ -117,6 +121,8 @@ impl<'a> LiveCluster<'a> {
                     .probe_timeout
                     .map_or(PROBE_TIMEOUT, Timeout::duration),
             ),
+            configuration: reads.configuration,
+            preconditions: false,
             usage: reads.usage,
             attachments: reads.attachments,
             container: self.plan.container.clone(),
@@ -760,12 +766,20 @@ impl<'a> LiveCluster<'a> {
         command: &ExecRequest<'_>,
         line: Option<&str>,
     ) -> Result<String, SendError> {
-        command_output(
-            &command.pod,
-            self.cluster
-                .exec_change(command, line, COMMAND_TIMEOUT)
-                .await,
-        )
+        let limit = if engines::is_slow(command.name) {
+            SLOW_COMMAND_TIMEOUT
+        } else {
+            COMMAND_TIMEOUT
+        };
+        let outcome = self.cluster.exec_change(command, line, limit).await;
+        let output = command_output(&command.pod, outcome)?;
+        if Script::of(&command.argv).is_some()
+            && let Some(warning) = output.strip_prefix("warning: ")
+        {
+            let report = format!("{} reports {}", command.pod, Quote::new(warning));
+            self.reports.borrow_mut().push(report);
+        }
+        Ok(output)
     }
 
     /// Pipes the output of one command into another one. It may be a secret, so it is only held in

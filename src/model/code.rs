@@ -177,6 +177,8 @@ pub enum Code {
     ReplayPaused,
     /// A replica is configured to apply changes with a delay.
     ReplayDelayed,
+    /// A server has few or no connections left for clients.
+    ConnectionsExhausted,
     /// Commits wait for synchronous standbys that are not connected.
     SyncStandbyMissing,
     /// Replication has stopped with an error.
@@ -191,6 +193,10 @@ pub enum Code {
     SemiSyncOff,
     /// Several servers have the same server ID.
     ServerIdShared,
+    /// A replica has other settings, access rules, users or jobs than the primary.
+    ConfigurationDiffers,
+    /// A member has configuration changes that are not in effect.
+    ConfigurationPending,
     /// An inactive replication slot retains WAL.
     SlotInactive,
     /// The primary lacks the replication slot of a replica.
@@ -257,6 +263,10 @@ pub enum Code {
     SwitchoverScheduled,
     /// WAL archiving fails, and WAL accumulates.
     ArchivingFails,
+    /// WAL files on a member wait for the archive.
+    ArchiveBacklog,
+    /// The WAL archive may lack the last files of a former primary.
+    ArchiveGap,
     /// The transactions on a primary are read-only by default.
     PrimaryReadOnly,
     /// Prepared transactions were neither committed nor rolled back.
@@ -273,6 +283,8 @@ pub enum Code {
     ProbeFailed,
     /// A server requires a login, and its container has no credentials.
     CredentialsMissing,
+    /// A server runs, but cannot be queried without a setting.
+    SettingMissing,
     /// The user lacks the permissions that a failover would need.
     FailoverForbidden,
     /// A resource could not be read.
@@ -304,6 +316,9 @@ impl Code {
                 | Self::NodeShared
                 | Self::ZoneShared
                 | Self::SingleCopy
+                | Self::ConfigurationDiffers
+                | Self::ConfigurationPending
+                | Self::ArchiveGap
                 | Self::PersistenceOff
                 | Self::FailoverForbidden
                 | Self::NotRead

@@ -4,6 +4,7 @@
 mod attachment;
 mod code;
 mod command;
+mod configuration;
 mod finding;
 mod known;
 mod labels;
@@ -35,6 +36,9 @@ mod workload;
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
 pub use command::{Call, Change, Command, Request, Verb};
+pub use configuration::{
+    Applies, Configuration, Difference, Entry, EntryKey, EntryKind, Place, entry_names,
+};
 pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use labels::{
@@ -79,8 +83,8 @@ pub use storage::{
 };
 pub use subject::{Nouns, Subject};
 pub use topology::{
-    Authority, Lag, Member, Recognised, Role, RoleVariable, Sessions, Slot, SyncRule, SyncState,
-    Topology,
+    Authority, Connections, Consumer, Lag, Member, Positioning, Recognised, Role, RoleVariable,
+    Sessions, Slot, SyncRule, SyncState, Topology,
 };
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{

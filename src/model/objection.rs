@@ -160,6 +160,46 @@ impl Objection {
         )
     }
 
+    /// Whether neither waiting, nor a fix, nor an override ends it.
+    pub fn is_final(&self) -> bool {
+        self.is_lasting()
+            && self.fix.is_none()
+            && self.detail.is_none()
+            && !self.can_be_overridden()
+    }
+
+    /// Whether a refusal with `all` these objections would remain after its fixes and overrides.
+    pub fn is_dead_end(all: &[Self]) -> bool {
+        // Each of these stands for another plan, to which a final objection may not apply: one
+        // without a switchover, without a replica, or without an exchange of volumes.
+        let has_other_plan = all.iter().any(|objection| {
+            matches!(
+                objection.rule,
+                Rule::Primary | Rule::Diverged | Rule::OwnPod
+            )
+        });
+        !has_other_plan && all.iter().any(Self::is_final)
+    }
+
+    /// The fix that a refusal with `all` these objections shows. Nobody should change an object for
+    /// a plan that stays refused, but the command of an operator needs no plan.
+    pub fn offered_fix(&self, all: &[Self]) -> Option<&Text> {
+        let fix = self.fix.as_ref()?;
+        let is_for_operator = matches!(self.rule, Rule::Owner | Rule::Operator);
+        if Self::is_dead_end(all) && fix.has_manual_change() && !is_for_operator {
+            return None;
+        }
+        Some(fix)
+    }
+
+    /// The override that a refusal with `all` these objections shows.
+    pub fn offered_override(&self, all: &[Self]) -> Option<Allow> {
+        if Self::is_dead_end(all) {
+            return None;
+        }
+        self.rule.allow()
+    }
+
     /// Whether it states that a value is missing, and not that it is wrong.
     pub fn is_unknown(&self) -> bool {
         matches!(

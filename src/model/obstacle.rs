@@ -20,6 +20,12 @@ pub enum Obstacle {
     },
     /// The server requires a login, and this container has no credentials.
     NoCredentials(ContainerName),
+    /// The server runs, but its address or its user cannot be found without a setting.
+    NoSetting {
+        container: ContainerName,
+        /// A variable of the container, or an option of the server.
+        setting: String,
+    },
 }
 
 impl fmt::Display for Obstacle {
@@ -30,6 +36,9 @@ impl fmt::Display for Obstacle {
                 write!(f, "container {container} has no {program}")
             }
             Self::NoCredentials(container) => write!(f, "no credentials in container {container}"),
+            Self::NoSetting { container, setting } => {
+                write!(f, "{setting} must be set in container {container}")
+            }
         }
     }
 }
@@ -45,6 +54,9 @@ impl Obstacle {
     /// (`EX_NOPERM`).
     const NO_CREDENTIALS_EXIT_CODE: i32 = 77;
 
+    /// The exit code of `no_setting` in a probe (`EX_CONFIG`).
+    const NO_SETTING_EXIT_CODE: i32 = 78;
+
     /// Finds the obstacle in the answer of a probe in `container`.
     ///
     /// A shell continues after a program that it has not found, so even an exit code of 0 does not
@@ -57,6 +69,16 @@ impl Obstacle {
             } => {
                 return Some(Self::NoCredentials(container.clone()));
             }
+            Answer::Ended {
+                exit_code: Self::NO_SETTING_EXIT_CODE,
+                stderr,
+                ..
+            } => {
+                return Some(Self::NoSetting {
+                    container: container.clone(),
+                    setting: stderr.lines().find_map(missing_setting)?.to_owned(),
+                });
+            }
             Answer::Failed(error) | Answer::Ended { stderr: error, .. } => error,
         };
         let program = error.lines().find_map(missing_program)?.to_owned();
@@ -65,6 +87,14 @@ impl Obstacle {
             program,
         })
     }
+}
+
+fn missing_setting(line: &str) -> Option<&str> {
+    let name = line.strip_prefix("missing setting ")?;
+    let is_word = name
+        .bytes()
+        .all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
+    (is_word && (1..=40).contains(&name.len())).then_some(name)
 }
 
 /// The program that a container runtime, a shell or `no_client` of a probe has not found.

@@ -139,6 +139,7 @@ rules! {
                writes are lost";
     RoleUndeclared: "a new pod must keep the role of its member: otherwise the old roles return, \
                      and writes are lost";
+    OwnPod: "without an exchange of volumes, roles and clients must follow a promotion";
     RoleReset allow SplitBrain: "its new pod must start with its data and its role";
     FormerPrimary allow SplitBrain: "there must be only one primary";
     Clients: "clients must reach the new primary";
@@ -155,18 +156,22 @@ rules! {
 
     // Replication
     Replicating: "every replica must replicate from the primary";
+    Login allow Downtime: "the replicas must be able to reconnect to a primary that restarts";
+    LongStatement allow Downtime: "no statement may prolong the pause of writes";
     Cascade: "no member may replicate from a member that is removed";
     Lag: "the new primary must have caught up";
     ReplicaLag allow Redundancy: "a remaining replica must be up to date";
     Incomplete: "the new primary must have all data";
     History: "all members must have the history of the primary";
+    ConfigurationUnread allow Consistency: "the new primary must get the settings of the old one";
+    ConfigurationInactive allow Consistency: "the settings of the old primary must stay in effect";
     Diverged allow DataLoss: "a member that may have unreplicated transactions cannot be removed";
     Errant allow Consistency: "no replica may have transactions that the primary does not have";
     Filters allow Consistency: "the new primary and its replicas must have all data";
-    Events allow Consistency: "scheduled events must run on the primary, and only there";
-    Subscribers allow DataLoss: "subscribers of logical replication must keep their position";
+    Subscribers allow DataLoss: "the consumers of replication slots must keep their position";
     Unlogged allow DataLoss: "all tables must be replicated";
     Durability allow DataLoss: "the new primary must keep data as well as the old one";
+    ArchiveKept allow DataLoss: "the new primary must continue the archive of the old one";
     Archive allow Downtime: "the primary must be able to shut down without waiting for its archive";
 
     // Copies and votes, while a member is down
@@ -193,6 +198,7 @@ rules! {
     StaleVolume: "a member must be able to catch up from its old data";
     OldData allow SplitBrain: "a member must be able to catch up from its old data";
     EmptyPrimary allow DataLoss: "it must start with all data; replicas would discard theirs";
+    AllData allow DataLoss: "at least one member must keep the data";
     Ephemeral allow DataLoss: "only the data on PVCs outlasts a pod";
 
     // Volumes and nodes

@@ -32,6 +32,13 @@ pub struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
+    /// A probe prints this once its answer is complete. If the rest takes too long, the answer
+    /// still counts.
+    pub const OPTIONAL_PART: &'static str = "\n== configuration\n";
+
+    /// Takes the place of an optional part that has taken too long.
+    pub const CUT_OFF: &'static str = "== cut off\n";
+
     /// Creates a command from a script and its arguments.
     pub fn argv(text: &str, arguments: &[&str]) -> Vec<String> {
         ["sh", "-c", text, NAME]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Code, Finding, Known, Objection, Obstacle, Part, PodName, Workload};
+use super::{Code, Configuration, Finding, Known, Objection, Obstacle, Part, PodName, Workload};
 
 /// The detected engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -122,11 +122,33 @@ impl Topology {
         self.members.iter().find(|member| member.pod == *pod)
     }
 
+    /// The configuration of a member, if it is known.
+    pub fn configuration_of(&self, pod: &PodName) -> Option<&Configuration> {
+        self.member(pod)?.configuration.as_ref()?.value()
+    }
+
     /// The engine's finding of a kind about the member of a pod.
     pub fn finding_about(&self, pod: &PodName, code: Code) -> Option<&Finding> {
         self.findings
             .iter()
             .find(|one| one.code == code && one.subject.is_pod(pod))
+    }
+
+    /// Whether a member is configured to apply changes with a delay. No plan waits for it.
+    pub fn is_delayed(&self, pod: &PodName) -> bool {
+        self.finding_about(pod, Code::ReplayDelayed).is_some()
+    }
+
+    /// Whether an unknown primary seems to be down, and a replica could replace it. A server that
+    /// cannot be queried may be well, and one that still sends changes is running.
+    pub fn suggests_failover(&self) -> bool {
+        let is_doubtful = |member: &Member| {
+            member.obstacle.is_some()
+                || member.rejects_login
+                || member.receiving == Some(Known::Value(true))
+        };
+        let is_replica = |member: &Member| member.role == Known::Value(Role::Replica);
+        self.members.iter().any(is_replica) && !self.members.iter().any(is_doubtful)
     }
 
     /// Whether the role of a pod's member is known.
@@ -209,6 +231,9 @@ pub struct Member {
     /// well.
     #[serde(skip)]
     pub obstacle: Option<Obstacle>,
+    /// Whether its role is unknown because its server has rejected the login, and so is running.
+    #[serde(skip)]
+    pub rejects_login: bool,
     /// Whether it is the elected leader of peers. Stopping it causes an election.
     pub is_leader: bool,
     /// Its state in the engine's own tools, in one word: `UN` in a ring, `dimr` for the roles of a
@@ -229,6 +254,10 @@ pub struct Member {
     pub replication: Option<String>,
     /// Whether replay is paused.
     pub replay_paused: bool,
+    /// Whether it is a delayed replica that connects to the primary, and follows its timeline, only
+    /// once it has applied the changes that it has.
+    #[serde(skip)]
+    pub awaits_delay: bool,
     /// Why it lacks changes whatever its lag is, as a predicate: "has replication filters".
     pub incomplete: Option<String>,
     /// Its timeline or term.
@@ -241,8 +270,14 @@ pub struct Member {
     /// Whether commits wait for it; `None` for a primary, or if the engine has no synchronous
     /// replication.
     pub sync: Option<SyncState>,
+    /// Its state that does not replicate; `None` if that was not queried.
+    #[serde(skip)]
+    pub configuration: Option<Known<Configuration>>,
     /// Its client sessions.
     pub sessions: Known<Sessions>,
+    /// `None` if the engine reports no limit.
+    #[serde(skip)]
+    pub connections: Option<Connections>,
     /// The identifier of its data: members of one cluster have the same.
     pub system_id: Option<String>,
     /// The directory of its data, if the server reports that.
@@ -259,6 +294,9 @@ pub struct Member {
     /// that is not of a sidecar. A follower chooses its name, but not that address.
     #[serde(skip)]
     pub follower_addresses: Vec<(String, String)>,
+    /// The connected readers of its binary log that are no members.
+    #[serde(skip)]
+    pub consumers: Vec<Consumer>,
     /// Whether it stores data; arbiters and coordinating nodes do not.
     pub stores_data: Known<bool>,
     /// Whether it is known to have no data at present.
@@ -277,6 +315,7 @@ impl Member {
             name: None,
             role: Known::unknown(why),
             obstacle: None,
+            rejects_login: false,
             is_leader: false,
             shown_as: None,
             share: None,
@@ -286,18 +325,22 @@ impl Member {
             has_foreign_source: false,
             replication: None,
             replay_paused: false,
+            awaits_delay: false,
             incomplete: None,
             timeline: None,
             position: None,
             unshared: None,
             sync: None,
+            configuration: None,
             sessions: Known::unknown(why),
+            connections: None,
             system_id: None,
             data_directory: None,
             initialised: None,
             slot: None,
             followers: None,
             follower_addresses: Vec::new(),
+            consumers: Vec::new(),
             stores_data: Known::Value(true),
             is_empty: false,
             is_removed: Known::unknown(why),
@@ -455,6 +498,34 @@ impl Sessions {
     pub fn total(self) -> u32 {
         self.active + self.idle + self.idle_in_transaction + self.unclassified
     }
+}
+
+/// The connections of a server, and their limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Connections {
+    /// Those that count towards the limit, without the ones of this program.
+    pub used: u32,
+    /// The limit for ordinary users.
+    pub limit: u32,
+    /// The setting that raises the limit.
+    pub setting: &'static str,
+}
+
+/// A reader of a binary log. Unlike the consumer of a [`Slot`], it keeps its position itself.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Consumer {
+    /// Its user and host.
+    pub name: String,
+    pub positioning: Positioning,
+}
+
+/// How a [`Consumer`] requests its next transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Positioning {
+    /// By file and offset, which are valid only for the data of one server.
+    File,
+    Unknown,
+    Gtid,
 }
 
 /// A replication slot.

@@ -114,6 +114,14 @@ impl CommandLine {
         }
     }
 
+    /// Whether one of its calls neither runs this plugin, nor only reads.
+    pub(super) fn is_manual_change(&self) -> bool {
+        self.calls.iter().any(|call| {
+            let verb = call.arguments.split(' ').next();
+            !matches!(verb, Some("stateful" | "get" | "describe" | "logs"))
+        })
+    }
+
     /// The line as the user types it.
     pub fn render(&self, flags: &Flags) -> String {
         self.calls.iter().map(|call| call.render(flags)).join(" ")

@@ -37,6 +37,7 @@ const ANNOUNCEMENTS: &[(&str, Option<&str>)] = &[
     ("-a", Some("valkey-cli")),
     ("-p", Some("mongo")),
     ("-p", Some("cqlsh")),
+    ("-p", Some("sshpass")),
     ("-u", Some("curl")),
     ("--user", Some("curl")),
     ("--user", Some("etcdctl")),
@@ -54,7 +55,7 @@ pub(crate) fn mask(text: &str) -> String {
     }
     let lines: Vec<String> = text
         .split('\n')
-        .map(|line| mask_values(&mask_urls(line)))
+        .map(|line| mask_values(&mask_acl_rules(&mask_urls(line))))
         .collect();
     lines.join("\n")
 }
@@ -93,6 +94,48 @@ fn credentials(word: &str) -> Option<Range<usize>> {
     Some(start..before.len())
 }
 
+/// Masks `>PASSWORD` and `<PASSWORD` in `ACL SETUSER` of Redis.
+fn mask_acl_rules(line: &str) -> String {
+    let Some(start) = line.to_ascii_lowercase().find("setuser") else {
+        return line.to_owned();
+    };
+    let mut masked = line[..start].to_owned();
+    let mut rest = &line[start..];
+    while let Some(sign) = rest.find(['>', '<']) {
+        let (before, password) = rest.split_at(sign + 1);
+        let end = match rest[..sign].chars().next_back() {
+            Some(quote @ ('"' | '\'')) => password.find(quote),
+            Some(_) | None => password.find(char::is_whitespace),
+        };
+        masked.push_str(before);
+        rest = password;
+        if end != Some(0) && !password.starts_with(MASK) {
+            masked.push_str(MASK);
+            rest = &password[end.unwrap_or(password.len())..];
+        }
+    }
+    masked + rest
+}
+
+/// The rest of the line from the password in `AUTH [USER] PASSWORD`. Errors have that word too.
+fn auth_password(arguments: &str) -> Option<&str> {
+    const PROSE: [&str; 6] = ["failed", "error", "required", "command", "to ", MASK];
+    if PROSE.iter().any(|word| arguments.starts_with(word)) {
+        return None;
+    }
+    let second = after_argument(arguments);
+    if second.is_empty() {
+        return Some(arguments);
+    }
+    after_argument(second).is_empty().then_some(second)
+}
+
+fn after_argument(text: &str) -> &str {
+    text[value_in(text).end..]
+        .trim_start_matches(['\\', '"', '\''])
+        .trim_start()
+}
+
 fn is_in_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "-_".contains(letter)
 }
@@ -118,6 +161,8 @@ fn mask_values(line: &str) -> String {
             && name.before.ends_with([' ', '"', '\'']);
         let rest = if is_joined {
             Some(&lower[start + 2..])
+        } else if line[start..].starts_with("AUTH ") {
+            name.secret().or_else(|| auth_password(after.trim_start()))
         } else {
             name.secret()
         };
@@ -187,7 +232,8 @@ impl<'a> Name<'a> {
             let is_prose = unquoted.len() < self.after.len()
                 || self.before.ends_with('/')
                 || self.before.ends_with("(using ");
-            let is_field = !is_prose && (is_password || stem.contains('_'));
+            let is_field =
+                !is_prose && (is_password || stem.contains('_') || stem.starts_with("x-"));
             return (is_secret && (is_field || is_literal(value))).then_some(value);
         }
 
@@ -199,6 +245,19 @@ impl<'a> Name<'a> {
         };
         if is_item && is_key(value) {
             return None;
+        }
+
+        if self.word == "auth-pass" && !self.before.ends_with("sentinel ") {
+            // `SENTINEL SET` has named the master already.
+            return self.before.contains("sentinel").then_some(value);
+        }
+        // These commands name a master or an account first.
+        if self.word == "auth-pass" || self.word == "auth" && value.starts_with("default ") {
+            return Some(after_argument(value));
+        }
+        if is_password && self.before.ends_with("set ") && value.starts_with("for ") {
+            let assigned = value.split_once('=')?.1.trim_start();
+            return is_literal(assigned).then_some(assigned);
         }
 
         let is_pair = is_item && is_secret && (is_literal(value) || self.before.ends_with('{'));
@@ -377,6 +436,16 @@ mod tests {
             "CREATE USER a IDENTIFIED WITH x BY 'CANARY'",
             ">>> 'requirepass CANARY'",
             "Authorization: Bearer CANARY",
+            "X-Vault-Token: CANARY",
+            "SET PASSWORD FOR 'a'@'%' = 'two CANARY'",
+            "SET PASSWORD FOR a = PASSWORD('two CANARY')",
+            ">>> 'sentinel auth-pass m CANARY'",
+            "SENTINEL SET m auth-pass CANARY",
+            "auth default CANARY failed",
+            "AUTH app CANARY",
+            "AUTH 'two CANARY'",
+            "ACL SETUSER a on >CANARY <!CANARY '>two CANARY' ~*",
+            "sshpass -p CANARY ssh db",
             "+ mysql -uroot -pCANARY",
             "+ redis-cli -h db -a CANARY ping",
             "\u{130}\u{e9} password=\u{e9}CANARY",
@@ -412,6 +481,9 @@ mod tests {
             "the password isn't set: pass <password> or <token>",
             "wrong password, 'a' is locked",
             r#"{"c":"auth","msg":"failed"}"#,
+            "AUTH failed: WRONGPASS",
+            "ERR AUTH <password> called without any password configured",
+            "cannot set password for a: code=1",
             "-WRONGPASS invalid username-password pair",
             "postgres:17@sha256:0a auth:6379 rabbit@mq-0",
         ] {

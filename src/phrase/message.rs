@@ -66,6 +66,14 @@ impl Text {
             .any(|piece| matches!(piece, Piece::Command(_)))
     }
 
+    /// Whether it suggests a change with kubectl itself.
+    pub(crate) fn has_manual_change(&self) -> bool {
+        self.pieces.iter().any(|piece| match piece {
+            Piece::Prose(_) => false,
+            Piece::Command(command) => command.is_manual_change(),
+        })
+    }
+
     pub fn join(texts: &[Self], separator: &str) -> Self {
         let mut joined = Self::default();
         for (index, text) in texts.iter().enumerate() {

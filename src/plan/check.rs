@@ -147,6 +147,10 @@ pub enum MemberIs {
     Rejoined,
     /// A primary with the replicas that its writes need.
     Committing,
+    /// With the configuration of another member, except for these entries.
+    ConfiguredLike { other: PodName, except: Vec<String> },
+    /// With these entries of its configuration set.
+    ConfiguredWith(Vec<String>),
     /// Without client sessions, or not responding.
     WithoutClients,
 }

@@ -337,8 +337,8 @@ impl std::fmt::Display for Effect {
             } => {
                 write!(
                     f,
-                    "point service/{service} to {} ({} in {list})",
-                    to.pod.name, to.address
+                    "point service/{service} to {} (its address in {list})",
+                    to.pod.name
                 )
             }
             Self::Label {

@@ -10,7 +10,7 @@ use super::{
     BoundVolume, Effect, EndpointTarget, HelperPod, HelperVolumes, Operation, Plan, Process,
     Progress, Relocation, ResizeEffect, Run, Sequence, Stage, Step, Undo,
 };
-use crate::model::{AddressList, PodName};
+use crate::model::{AddressList, PodName, copy_claim_name};
 
 /// Something that an effect changes or uses, besides the StatefulSets of its plan and their
 /// [members](Effect::members).
@@ -30,6 +30,8 @@ pub enum Touch<'p> {
         name: &'p str,
         claim: Option<&'p str>,
     },
+    /// The PV of the temporary PVC for this one. Only the cluster has its name.
+    NewVolume(&'p str),
     Node(&'p str, NodeUse<'p>),
     /// An image other than that of the member.
     Image(&'p str),
@@ -71,14 +73,15 @@ impl fmt::Display for Touch<'_> {
             Self::Command { pod, .. } => write!(f, "pod/{pod}"),
             Self::Claim(name) | Self::SnapshotSource(name) => write!(f, "pvc/{name}"),
             Self::Volume { name, .. } => write!(f, "pv/{name}"),
+            Self::NewVolume(claim) => write!(f, "the PV of pvc/{}", copy_claim_name(claim)),
             Self::Node(name, _) => write!(f, "node/{name}"),
             Self::Image(image) => write!(f, "the image {image}"),
             Self::Selector(service) => write!(f, "service/{service}"),
             Self::Endpoint { list, from, to } => {
                 write!(
                     f,
-                    "the addresses {} and {} in {list}",
-                    from.address, to.address
+                    "the address {} and that of {} in {list}",
+                    from.address, to.pod.name
                 )
             }
             Self::MembersOn(node) => write!(f, "other members of a node ({node})"),
@@ -365,6 +368,12 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
             name: &relocated.volume.name,
             claim: Some(claim),
         });
+        if matches!(
+            stage,
+            Stage::Prepare | Stage::Copy | Stage::Finish | Stage::Discard
+        ) {
+            found.push(Touch::NewVolume(claim));
+        }
     }
 
     let source = |usage| Touch::Node(&relocation.source.node.name, usage);

@@ -27,6 +27,7 @@ mod restart;
 mod run;
 mod sequence;
 mod step;
+mod summary;
 
 use std::collections::BTreeSet;
 
@@ -68,9 +69,10 @@ pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
+pub use summary::{Consequences, Summary};
 
 /// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
@@ -391,10 +393,13 @@ pub struct Plan {
     /// The volume on which a migrated member continues, if the user has chosen one (`--volume`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeChoice>,
-    /// The method and its cost, in one sentence; empty if the steps are enough. That of a
-    /// switchover is "DATA; CLIENTS".
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub summary: String,
+    /// The method and its cost; empty if the steps are enough.
+    #[serde(default, skip_serializing_if = "phase::is_default")]
+    pub summary: Summary,
+    /// The ways in which the database behaves differently afterwards. Every screen that asks for
+    /// a confirmation shows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<Text>,
     /// The notes that matter only after the run.
@@ -521,11 +526,12 @@ impl Plan {
             accepted: Vec::new(),
             unverified: false,
             volume: None,
-            summary: String::new(),
+            summary: Summary::default(),
             notes: Vec::new(),
             confirmations: Vec::new(),
             max_downtime: None,
             failed_at: None,
+            caveats: Vec::new(),
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
@@ -560,6 +566,7 @@ impl Plan {
             && self.steps_without_positions() == other.steps_without_positions()
             && self.may_create_pod == other.may_create_pod
             && self.confirmations == other.confirmations
+            && self.caveats == other.caveats
             && overridden(self) == overridden(other)
     }
 

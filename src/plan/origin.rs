@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AppliedWhen, Check, Confirmation, Effect, Phase, Plan, Reversal, Run, Stage, Step, Undo,
-    UndoRules,
+    AppliedWhen, Check, Confirmation, Effect, Phase, Plan, Reversal, Run, Stage, Step, Summary,
+    Undo, UndoRules,
 };
 use crate::model::Rule;
 use crate::phrase::{Quote, Text, kubectl, mask, text};
@@ -63,7 +63,8 @@ impl Plan {
     /// effects and checks. No screen can then show a stored sentence or a stored suggestion.
     pub fn distrust(&mut self) {
         self.origin = Origin::Foreign;
-        self.summary.clear();
+        self.summary = Summary::default();
+        self.caveats.clear();
         self.notes.clear();
         self.cleanup_notes = self.leftover_notes();
         self.interim_notes.clear();

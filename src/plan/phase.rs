@@ -73,8 +73,8 @@ pub enum OnFailure {
     /// The run is ended if it has left nothing to revert, so that it does not block the repair.
     /// Such a run only goes forward, so it cannot be undone once it has finished.
     Close,
-    /// The new primary accepts writes, and these steps only bring another member back. The run
-    /// ends, also on Ctrl-C, so that it does not block the `rebuild` of that member.
+    /// The new primary accepts writes, and these steps only bring another member back or compare.
+    /// The run ends, also on Ctrl-C, so that it does not block the `rebuild` of that member.
     Conclude,
 }
 

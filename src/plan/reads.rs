@@ -18,6 +18,8 @@ pub struct RequiredReads {
     pub attachments: bool,
     /// The output of the engine's probes.
     pub members: bool,
+    /// The state that does not replicate, together with `members`.
+    pub configuration: bool,
     /// The Services of the namespace.
     pub services: bool,
     /// The EndpointSlices of the namespace.
@@ -45,6 +47,7 @@ impl RequiredReads {
             volumes: self.volumes || other.volumes,
             attachments: self.attachments || other.attachments,
             members: self.members || other.members,
+            configuration: self.configuration || other.configuration,
             services: self.services || other.services,
             endpoints: self.endpoints || other.endpoints,
             nodes: self.nodes || other.nodes,

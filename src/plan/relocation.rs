@@ -283,8 +283,8 @@ impl Stage {
             Self::Cordon => format!("cordon node/{source}"),
             Self::AllowReturn => {
                 format!(
-                    "uncordon node/{source} (if another user has cordoned it, only until {member} \
-                     is scheduled)"
+                    "uncordon node/{source}, or let {member} pass another user's cordon \
+                     (toleration or brief uncordon)"
                 )
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),

@@ -34,6 +34,7 @@ pub(super) fn check_after_restart(situation: &Situation<'_>, member: &PodName) -
 pub(super) fn depend_on(situation: &Situation<'_>, primary: &PodName, replica: &PodName) -> bool {
     let others = situation.topology.members.iter().filter(|member| {
         member.pod != *replica
+            && !situation.topology.is_delayed(&member.pod)
             && member.role.value() == Some(&Role::Replica)
             && member.sync != Some(SyncState::Async)
     });

@@ -184,7 +184,31 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
             accepted,
         });
     }
+    keep_running_if_one_stays(&mut departures, node);
     departures
+}
+
+/// A node that keeps one member cannot go down. Stopping the others would gain nothing, and would
+/// use up the redundancy that this member needs to leave.
+fn keep_running_if_one_stays(departures: &mut [Departure], node: &NodeName) {
+    let Some(staying) = departures
+        .iter()
+        .find(|departure| !departure.objections.is_empty())
+        .map(|departure| departure.member.clone())
+    else {
+        return;
+    };
+
+    for departure in departures {
+        if departure.way == Way::Stop && departure.objections.is_empty() {
+            let objection = Rule::Condition
+                .permanent(format!("{staying} stays on {node}"))
+                .requirement("a member stops only if its database can do without the node")
+                .fix(format!("see the reasons for {staying}"));
+            departure.objections.push(objection);
+            departure.accepted.clear();
+        }
+    }
 }
 
 /// Finds a member that still waits for the end of another drain.

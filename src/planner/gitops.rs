@@ -39,6 +39,20 @@ pub(super) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<Text> {
         .collect()
 }
 
+/// The note on a rollout hold that outlasts its command. This program stays the field manager of
+/// the update strategy meanwhile, so that a server-side apply cannot restart the primary.
+pub fn rollout_hold_note(situation: &Situation<'_>) -> Option<Text> {
+    let owner = situation.database.head.owner.as_ref()?;
+    if !owner.is_gitops || owner.reverts {
+        return None;
+    }
+    Some(
+        "until then, an upgrade of a chart that sets RollingUpdate fails (Helm 4), or ends the \
+         hold (Helm 3)"
+            .into(),
+    )
+}
+
 /// What Helm does with a selector that differs from its chart. Helm 4 applies on the server, where
 /// this program then owns the field.
 /// <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>

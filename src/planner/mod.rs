@@ -20,6 +20,8 @@
 mod access;
 mod checks;
 mod commits;
+mod configuration;
+mod consumers;
 mod dead_node;
 pub mod drain;
 mod gitops;
@@ -30,7 +32,9 @@ mod migrate;
 mod objections;
 mod pooler;
 mod promote;
+mod reconnect;
 mod recover;
+mod rejected_login;
 mod resize;
 mod restart;
 mod scale;
@@ -41,8 +45,11 @@ mod stop;
 mod undo;
 mod verified;
 
+use crate::model::Objection;
+use crate::plan::Timeout;
 pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use dead_node::{Awaited, lost_node_of_exchange};
+pub use gitops::rollout_hold_note;
 pub use hold::why_pod_must_be_replaced;
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
@@ -59,7 +66,9 @@ pub use resize::{
     ContainerResize, ContainerSizes, check_fit, plan_recreation, resize_containers, storage_notes,
     usage_probe,
 };
-pub use restart::{Action, Restart, Schedule, outline, plan_action, select_pods};
+pub use restart::{
+    Action, Cost, Restart, Schedule, cost_of_actions, outline, plan_action, select_pods,
+};
 pub use scale::down::{ScaleDown, scale_down};
 pub use scale::up::{ScaleUp, scale_up};
 pub use scope::{out_of_scope, scope_reads, validate};
@@ -69,9 +78,6 @@ pub use undo::{
     check_reversible, leaves_primary_fenced, lost_source, promoting_pod, undo, undo_risks, way_back,
 };
 pub use verified::{require_verified_engine, unverified_objection};
-
-use crate::model::Objection;
-use crate::plan::Timeout;
 
 /// How long a member may take to start and to become ready. That may include the attachment of its
 /// volumes, and a crash recovery.

@@ -208,6 +208,7 @@ pub fn scope_reads(touches: &[Touch<'_>]) -> RequiredReads {
                 reads.endpoints |= engines::hosts(operation).next().is_some();
             }
             Touch::Claim(_)
+            | Touch::NewVolume(_)
             | Touch::Node(..)
             | Touch::SnapshotSource(_)
             | Touch::Image(_)
@@ -285,7 +286,8 @@ impl Scope<'_> {
             Touch::Volume { name, claim } => self.may_change_volume(name, claim),
             // A selector is patched only while it names a member. Nodes are checked with the proofs
             // of their writes. An image is shown, and gets no more than that of the template.
-            Touch::Selector(_) | Touch::Node(..) | Touch::Image(_) => true,
+            // A new volume belongs to a PVC that is listed too.
+            Touch::Selector(_) | Touch::NewVolume(_) | Touch::Node(..) | Touch::Image(_) => true,
             Touch::Endpoint { list, from, to } => self.is_own_endpoint(list, from, to),
             Touch::MembersOn(_) => false,
         };

@@ -13,7 +13,9 @@ use crate::model::{
     Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
-use crate::plan::{BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Step, WorkloadRef};
+use crate::plan::{
+    BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Step, Summary, WorkloadRef,
+};
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
 const STOP_MARGIN_SECONDS: u64 = 60;
@@ -123,11 +125,12 @@ impl<'a> Situation<'a> {
             accepted,
             unverified: false,
             volume: None,
-            summary: String::new(),
+            summary: Summary::default(),
             notes: Vec::new(),
             confirmations: Vec::new(),
             max_downtime: None,
             failed_at: None,
+            caveats: Vec::new(),
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
@@ -255,6 +258,11 @@ impl<'a> Situation<'a> {
     /// The note of every plan that restarts a member.
     pub fn restart_note(&self) -> Option<Text> {
         self.engine.restart.note.map(Text::from)
+    }
+
+    /// The engine's notes on stopping this member in its present role.
+    pub fn stop_notes(&self, member: &PodName) -> Vec<Text> {
+        self.with_answers(|answers| (self.engine.restart.member_notes)(answers, member))
     }
 
     /// The namespace of the database.
@@ -392,9 +400,11 @@ impl<'a> Situation<'a> {
     /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the
     /// volumes of the plan. Another pod with the same name may have other data.
     pub(super) fn member(&self, plan: &Plan, planned: &ObjectRef) -> Known<Option<&'a Pod>> {
-        let found = self
-            .pod(&PodName(planned.name.clone()))
-            .filter(|pod| pod.meta.uid == planned.uid || self.has_planned_claims(plan, pod));
+        let found = self.pod(&PodName(planned.name.clone())).filter(|pod| {
+            pod.meta.uid == planned.uid
+                || self.has_planned_claims(plan, pod)
+                || super::configuration::restores_on_copy(plan, &planned.name)
+        });
         let gap = [Resource::Pods, Resource::Claims]
             .into_iter()
             .find_map(|resource| self.snapshot.gap(resource));

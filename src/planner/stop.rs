@@ -4,7 +4,8 @@
 use super::Situation;
 use super::promote::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{Code, Objection, Overrides, PodName, Role, Rule};
+use crate::engine::FollowEmpty;
+use crate::model::{Code, EphemeralKind, Objection, Overrides, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
@@ -38,6 +39,7 @@ pub(super) fn may_stop(
             false
         }
         _ if is_demoted_first && matches!(rule, Rule::Primary | Rule::LastCopy) => false,
+        _ if is_demoted_first && *rule == Rule::Ephemeral && resyncs_as_replica(situation) => false,
         // A restart has its own checks of revisions: it may be the way out of a stuck rollout.
         Disruption::Restart => *rule != Rule::Rollout,
         Disruption::Move => *rule != Rule::Node,
@@ -59,11 +61,46 @@ pub(super) fn may_stop(
         Disruption::Restart | Disruption::Move if !is_demoted_first => {
             found.extend(check_persistence(situation, &row.pod));
             found.extend(check_primary(situation, row));
+            if found
+                .iter()
+                .any(|objection| objection.rule == Rule::Ephemeral)
+            {
+                found.extend(check_total_loss(situation, &row.pod));
+            }
         }
         Disruption::MoveOffDeadNode => found.extend(check_restart(situation, &row.pod)),
         Disruption::Restart | Disruption::Move | Disruption::Rebuild => {}
     }
     found
+}
+
+/// Whether a former primary gets its data back. A node of a sharded cluster would lose its ID too.
+fn resyncs_as_replica(situation: &Situation<'_>) -> bool {
+    situation.engine.copies.resync_empty_replica && !situation.topology.is_peer_cluster()
+}
+
+/// Objects if no copy remains once a member without PVCs has started empty.
+fn check_total_loss(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    // A directory of the node outlasts the pod.
+    let volumes = &situation.set_of(member.as_str()).template.ephemeral_volumes;
+    let has_host_path = volumes
+        .iter()
+        .any(|volume| volume.kind == EphemeralKind::HostPath);
+    if has_host_path || !situation.is_sole_primary(member) {
+        return None;
+    }
+
+    // A failover manager may promote a replica first.
+    let replicas_follow = situation.engine.copies.follow_empty == FollowEmpty::Primary
+        && situation.topology.has_manual_roles();
+    let reason = if situation.is_alone() {
+        format!("{member} is the only member, and starts empty")
+    } else if replicas_follow {
+        format!("{member} starts as an empty primary, and its replicas then delete their data")
+    } else {
+        return None;
+    };
+    Some(Rule::AllData.permanent(reason))
 }
 
 /// The rules that no order of steps could keep in this installation. The plan states the
@@ -80,20 +117,17 @@ fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
     {
         rules.push(Rule::Primary);
     }
-    if has_one_replica(situation) {
+    if has_one_replica(situation, &row.pod) {
         rules.push(Rule::LastReplica);
     }
     rules
 }
 
-fn has_one_replica(situation: &Situation<'_>) -> bool {
-    situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| row.wanted)
-        .count()
-        == 2
+/// A delayed replica is no substitute for the member that is `stopped`.
+fn has_one_replica(situation: &Situation<'_>, stopped: &PodName) -> bool {
+    let wanted = situation.database.rows.iter().filter(|row| row.wanted);
+    let counts = |row: &&Row| row.pod == *stopped || !situation.topology.is_delayed(&row.pod);
+    wanted.filter(counts).count() == 2
 }
 
 /// What clients notice while a member is down, if no other one can serve them.
@@ -115,7 +149,7 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
 /// What the primary lacks while its only replica is down.
 pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<Text> {
     let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
-    if !is_replica || !has_one_replica(situation) {
+    if !is_replica || !has_one_replica(situation, member) {
         return None;
     }
     Some(text!("the primary has no replica while {member} is down"))

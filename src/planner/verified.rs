@@ -1,7 +1,7 @@
 //! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified`
 //! is set.
 
-use super::Refusal;
+use super::{Refusal, Situation};
 use crate::engine::Engine;
 use crate::engines;
 use crate::model::{Objection, Rule};
@@ -59,6 +59,18 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         operation,
         objections: vec![unverified_objection(engine)],
     })
+}
+
+impl Refusal {
+    /// Adds the objection of [`require_verified_engine`], so that the user is not refused a second
+    /// time. `unverified` is the flag.
+    pub fn with_untested_engine(mut self, situation: &Situation<'_>, unverified: bool) -> Self {
+        let engine = situation.engine;
+        if !unverified && !engine.is_verified && !Objection::is_dead_end(&self.objections) {
+            self.objections.push(unverified_objection(engine));
+        }
+        self
+    }
 }
 
 /// The reason against an operation that was never tested with an engine.

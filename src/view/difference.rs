@@ -249,7 +249,9 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::plan::{AppliedWhen, Effect, FORMAT, ObjectRef, RunId, Timeout, When, WorkloadRef};
+    use crate::plan::{
+        AppliedWhen, Effect, FORMAT, ObjectRef, RunId, Summary, Timeout, When, WorkloadRef,
+    };
 
     fn step(from: u32, pod: &str, uid: &str) -> Step {
         Step {
@@ -291,10 +293,11 @@ mod tests {
             accepted: Vec::new(),
             unverified: false,
             volume: None,
-            summary: String::new(),
+            summary: Summary::default(),
             confirmations: Vec::new(),
             max_downtime: None,
             failed_at: None,
+            caveats: Vec::new(),
             cleanup_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),

@@ -7,10 +7,10 @@ use super::paragraph::{Paragraph, labelled_command};
 use super::plan::{self, Detail};
 use super::style::{HEADLINE, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
-use super::{Screen, refusal};
+use super::{Screen, phases, refusal};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{Flags, count, kubectl};
-use crate::plan::{Goal, Plan};
+use crate::plan::{Goal, Plan, Summary};
 use crate::planner::Refusal;
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
@@ -133,7 +133,35 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     for note in notes {
         paragraph(&mut out, &note, PLAIN, screen);
     }
+    let lines = outline.databases.iter().flat_map(consequences).collect();
+    phases::write_labelled(&mut out, lines, screen);
     out
+}
+
+/// The lines `data` and `clients` of a database, as far as they go beyond its rows in the table.
+fn consequences(database: &Database) -> Vec<(&'static str, String)> {
+    let mut summary = Summary::default();
+    let mut accepted = Vec::new();
+    for member in &database.members {
+        if member.objections.is_empty() {
+            accepted.extend_from_slice(&member.accepted);
+        }
+    }
+    for plan in &database.plans {
+        summary.add_to_data(&plan.summary.data);
+        accepted.extend_from_slice(&plan.accepted);
+    }
+
+    let mut lines = Vec::new();
+    for (label, line) in summary.consequences(&accepted, &[]).labelled() {
+        if !line.is_empty() {
+            lines.push((
+                label,
+                format!("{} in {}: {line}", database.name, database.namespace),
+            ));
+        }
+    }
+    lines
 }
 
 fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
@@ -182,6 +210,11 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
         .filter(|plan| !plan.confirmations.is_empty() || matches!(plan.goal, Goal::Exchange { .. }))
         .flat_map(|plan| &plan.notes)
         .map(|note| note.render(flags));
+    let caveats = outline.plans().flat_map(|plan| {
+        plan.caveats
+            .iter()
+            .map(move |caveat| format!("{}: {caveat}", plan.goal))
+    });
     let unverified = outline
         .plans()
         .filter(|plan| plan.unverified)
@@ -192,6 +225,7 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
         .chain(plan::image_notes(outline.plans()))
         .chain(accepted.map(ToString::to_string))
         .chain(risks)
+        .chain(caveats)
         .chain(unverified)
         .unique()
         .collect()

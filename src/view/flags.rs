@@ -231,6 +231,7 @@ impl AddFlags for Plan {
             unverified: _,
             volume: _,
             summary: _,
+            caveats: _,
             confirmations: _,
             max_downtime: _,
             failed_at: _,
@@ -312,7 +313,7 @@ impl AddFlags for restart::Outline {
             headline: _,
             findings: _,
             accepted: _,
-            consequences: _,
+            cost: _,
         } = self;
         actions.add_flags(flags);
         notes.add_flags(flags);

@@ -195,7 +195,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
 
 /// Writes what the user accepts with the answer.
 pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
-    let mut lines = cost(plan);
+    let mut lines = plan.consequences().labelled();
     // In an exchange, that step has no line of its own.
     let mut named = plan.steps().zip(1_usize..).map(|(step, number)| {
         let is_hidden = matches!(plan.goal, Goal::Exchange { .. });
@@ -250,50 +250,5 @@ pub(super) fn write_labelled(out: &mut String, mut lines: Vec<(&str, String)>, s
             indent: prefix.len(),
         }
         .write(out, screen);
-    }
-}
-
-/// The summary of a plan, under the labels that its goal gives it.
-fn cost(plan: &Plan) -> Vec<(&'static str, String)> {
-    let summary = plan.summary.clone();
-    let is_switchover = matches!(
-        plan.goal,
-        Goal::Promote {
-            from: Some(_),
-            failover: false,
-            ..
-        } | Goal::Exchange {
-            failover: false,
-            ..
-        } | Goal::StepDown { .. }
-            | Goal::LeadShards { .. }
-    );
-    if is_switchover && let Some((data, clients)) = summary.split_once("; ") {
-        vec![("data", data.to_owned()), ("clients", clients.to_owned())]
-    } else if let Some(step) = plan.restoring_step() {
-        vec![
-            ("data", summary),
-            (
-                "clients",
-                format!("writes work again after step {}", step + 1),
-            ),
-        ]
-    } else if let Goal::Migrate { empty, .. } = plan.goal {
-        let data = match (empty, plan.stage(Stage::Swap)) {
-            (true, _) => "comes from the other members; no volume is deleted",
-            (false, Some(_)) => "is copied and verified; no volume is deleted",
-            (false, None) => "stays on its volumes",
-        };
-        vec![("data", data.to_owned()), ("clients", summary)]
-    } else if let Goal::ScaleDown { .. } = plan.goal {
-        vec![
-            ("data", summary),
-            (
-                "clients",
-                "lose their connections to each removed member".to_owned(),
-            ),
-        ]
-    } else {
-        vec![("result", summary)]
     }
 }

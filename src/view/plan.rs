@@ -76,11 +76,12 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             screen,
         );
     }
-    if !plan.summary.is_empty() && plan.confirmations.is_empty() {
+    let summary = plan.full_summary();
+    if !summary.is_empty() && plan.confirmations.is_empty() {
         Paragraph {
             prefix: "  ",
             prefix_style: PLAIN,
-            body: &plan.summary,
+            body: &summary,
             body_style: PLAIN,
             indent: 2,
         }
@@ -163,7 +164,7 @@ fn draw_risks(out: &mut String, plan: &Plan, screen: &Screen) {
         .map(|one| ("confirm", one.statement.clone()));
     phases::write_labelled(
         out,
-        [("result", plan.summary.clone())]
+        [("result", plan.full_summary())]
             .into_iter()
             .chain(confirmations)
             .collect(),

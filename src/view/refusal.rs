@@ -10,20 +10,18 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
     let mut out = String::new();
     for objection in &refusal.objections {
         let allow = objection
-            .rule
-            .allow()
+            .offered_override(&refusal.objections)
             .map(|word| format!("override with --allow {word}"));
         let reason = objection.full_reason().render(&screen.flags);
         let fix = objection
-            .fix
-            .as_ref()
+            .offered_fix(&refusal.objections)
             .map(|hint| hint.render(&screen.flags));
         let lines = [
             ("  reason    ", Some(&reason)),
             ("  rule      ", Some(&objection.requirement)),
             ("  fix       ", fix.as_ref()),
             (
-                if objection.fix.is_some() {
+                if fix.is_some() {
                     "  or        "
                 } else {
                     "  to force  "

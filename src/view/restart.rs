@@ -9,6 +9,7 @@ use super::style::{DIM, HEADLINE, PLAIN};
 use super::{Screen, phases};
 use crate::phrase::{Text, ToText};
 use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
+use crate::planner::Cost;
 use crate::{engines, phrase};
 
 /// The remaining actions of a rolling restart.
@@ -25,16 +26,7 @@ pub struct Outline {
     /// Notes for people.
     pub notes: Vec<Text>,
     /// What the user accepts with the answer; `None` if only the update strategy changes.
-    pub consequences: Option<Consequences>,
-}
-
-/// What all actions together mean.
-#[derive(Clone, Serialize)]
-pub struct Consequences {
-    pub data: &'static str,
-    pub clients: String,
-    /// Continues the words "no undo".
-    pub irreversible: &'static str,
+    pub cost: Option<Cost>,
 }
 
 /// One run of a rolling restart.
@@ -57,6 +49,14 @@ impl Action {
 }
 
 impl Outline {
+    /// The caveats that it shows.
+    pub fn caveats(&self) -> Vec<String> {
+        match &self.cost {
+            Some(cost) => cost.caveats.clone(),
+            None => Vec::new(),
+        }
+    }
+
     /// The plans that are known now.
     pub fn plans(&self) -> impl Iterator<Item = &Plan> {
         self.actions.iter().flat_map(|action| &action.plan)
@@ -65,27 +65,23 @@ impl Outline {
 
 /// Writes the actions of a rolling restart; with details, each with its plan.
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
-    let consequences = outline.consequences.iter().flat_map(
-        |Consequences {
-             data,
-             clients,
-             irreversible,
-         }| {
-            [
-                ("data", (*data).to_owned()),
-                ("clients", clients.clone()),
-                ("no undo", (*irreversible).to_owned()),
-            ]
-        },
-    );
+    let mut lines = Vec::new();
+    if let Some(cost) = &outline.cost {
+        lines = cost
+            .summary
+            .consequences(&outline.accepted, &cost.caveats)
+            .labelled();
+        lines.push(("no undo", cost.irreversible.to_owned()));
+    }
     let risks = outline
         .accepted
         .iter()
         .map(ToString::to_string)
         .unique()
         .map(|text| ("risk", text));
+    lines.extend(risks);
     let mut end = String::new();
-    phases::write_labelled(&mut end, consequences.chain(risks).collect(), screen);
+    phases::write_labelled(&mut end, lines, screen);
     let mut out = actions(outline, Summaries::Shown, screen);
     if detail == Detail::Effect {
         if !plan::fits(out.lines().count() + end.lines().count(), screen) {
@@ -155,7 +151,8 @@ fn particulars(plan: &Plan, summaries: Summaries) -> Vec<Text> {
         lines.push(plan::pod_creation(member).into());
     }
     if summaries == Summaries::Shown {
-        lines.push(plan.summary.to_text());
+        // The overrides and the caveats follow once, for all actions.
+        lines.push(plan.summary.consequences(&[], &[]).sentence().into());
     }
     lines.extend_from_slice(&plan.notes);
     lines.extend_from_slice(&plan.interim_notes);

@@ -9,7 +9,9 @@ use jiff::Timestamp;
 use kube::client::Body;
 use kubectl_stateful::cluster::Cluster;
 use kubectl_stateful::execute::{ExecutionTarget, LiveCluster, SendError};
-use kubectl_stateful::plan::{Effect, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, WorkloadRef};
+use kubectl_stateful::plan::{
+    Effect, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Summary, WorkloadRef,
+};
 use serde_json::{Value, json};
 use tower_test::mock;
 
@@ -36,11 +38,12 @@ fn plan() -> Plan {
         accepted: Vec::new(),
         unverified: false,
         volume: None,
-        summary: String::new(),
+        summary: Summary::default(),
         notes: Vec::new(),
         confirmations: Vec::new(),
         max_downtime: None,
         failed_at: None,
+        caveats: Vec::new(),
         cleanup_notes: Vec::new(),
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
@@ -125,8 +128,8 @@ async fn replicas_are_set_with_the_resource_version_that_was_read() {
     assert_eq!(requests[0].0, format!("GET {SCALE}"));
     let line = format!("PATCH {SCALE}?fieldManager=kubectl-stateful");
     assert_eq!(
-        requests[1..],
-        [(line, "application/merge-patch+json".to_owned(), patch)]
+        requests[1],
+        (line, "application/merge-patch+json".to_owned(), patch)
     );
 }
 

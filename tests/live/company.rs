@@ -8,8 +8,8 @@ use crate::exchange::{
 };
 use crate::migrate::migrate_member;
 use crate::support::{
-    ClusterObject, Database, MARIADB, POSTGRES, REDIS, Running, VolumeWatch, codes, eventually,
-    field, proves, run, volume_state, workload,
+    ClusterObject, Database, Dialect, Job, MARIADB, Oracle, POSTGRES, REDIS, Running, VolumeWatch,
+    codes, eventually, field, proves, run, volume_state, with_archive, workload,
 };
 
 const EXCHANGE: &str = "promote db --to 1";
@@ -77,29 +77,38 @@ fn exchange_despite_harmless_obstacles(db: &Database) {
 
 #[test]
 fn postgresql_is_exchanged_despite_a_finished_job_and_a_full_quota() {
-    let db = install(POSTGRES, "company", &postgres("local-path"));
+    let db = install(POSTGRES, "company", &with_archive(&postgres("local-path")));
+    let oracle = Oracle::begin(&db.namespace, Dialect::POSTGRES, "db-0.db");
     let volume_watch = VolumeWatch::begin(&db.namespace);
     exchange_despite_harmless_obstacles(&db);
+    oracle.assert_same("an exchange");
     volume_watch.assert_never_at_risk();
 }
 
 #[test]
 fn mariadb_is_exchanged_failed_over_and_migrated() {
     let db = install(MARIADB, "company", &mariadb());
+    let oracle = Oracle::begin(&db.namespace, Dialect::MYSQL, "maria-0.maria");
     let volume_watch = VolumeWatch::begin(&db.namespace);
     exchange_despite_harmless_obstacles(&db);
+    oracle.assert_announced(Job::Planned, "an exchange");
     fail_over(&db);
+    oracle.assert_announced(Job::Failover, "a failover");
     proves(migrate_member(&db.namespace, "maria-2", &[]));
     db.assert_healthy("a migration");
+    oracle.assert_same("a migration");
     volume_watch.assert_never_at_risk();
 }
 
 #[test]
 fn redis_is_exchanged_and_failed_over() {
     let db = install(REDIS, "company", &redis("local-path"));
+    let oracle = Oracle::begin(&db.namespace, Dialect::REDIS, "redis-0.redis");
     let volume_watch = VolumeWatch::begin(&db.namespace);
     exchange_despite_harmless_obstacles(&db);
+    oracle.assert_announced(Job::Planned, "an exchange");
     fail_over(&db);
+    oracle.assert_announced(Job::Failover, "a failover");
     volume_watch.assert_never_at_risk();
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::support::{
-    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, eventually, field,
+    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, edited, eventually, field,
     load_image, proves, short, volume_state, workload,
 };
 
@@ -21,13 +21,7 @@ fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
         ("kubectl-stateful.io/keeps-role", "example.org/unrelated"),
         ("storageClassName: local-path", class.as_str()),
     ];
-    common
-        .iter()
-        .chain(changes)
-        .fold(documents.join("---\n"), |manifest, (from, to)| {
-            assert!(manifest.contains(from), "{name} has no {from}");
-            manifest.replace(from, to)
-        })
+    edited(&edited(&documents.join("---\n"), &common), changes)
 }
 
 /// Every start makes the first member a primary, and each other one its standby.
@@ -154,6 +148,12 @@ pub(crate) fn exchange_with(db: &Database, ordinal: u32) {
 /// Switches over twice, restarts, replaces all pods, and fails over with the commands that the
 /// screens print.
 fn life_cycle(engine: Engine, manifest: &str) {
+    let db = switch_over_and_restart(engine, manifest);
+    db.move_client_to(1);
+    fail_over(&db);
+}
+
+fn switch_over_and_restart(engine: Engine, manifest: &str) -> Database {
     let db = install(engine, "exchange", manifest);
     exchange_with(&db, 1);
     exchange_with(&db, 2);
@@ -161,9 +161,7 @@ fn life_cycle(engine: Engine, manifest: &str) {
     db.namespace.apply(manifest);
     db.namespace.recreate(&[&db.pod(0), &db.pod(1), &db.pod(2)]);
     assert_settled(&db, "a restart, and new pods");
-
-    db.move_client_to(1);
-    fail_over(&db);
+    db
 }
 
 /// The node of the primary fails, and the commands that the screens print restore three members.
@@ -220,7 +218,10 @@ fn mysql_8_0_by_position() {
 
 #[test]
 fn mysql_5_7_by_position() {
-    mysql_by_position("5.7");
+    load_image("mysql-conda:5.7");
+    let db = switch_over_and_restart(MYSQL, &mysql("5.7"));
+    db.namespace
+        .refuses(&["rebuild", "my-2"], &["8.0.17", "--allow split-brain"]);
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::postgres::{Session, processes_of, start};
+use crate::postgres::{Session, processes_of, start, start_from};
 use crate::promote::{Writer, service_target, wait_for_primary};
 use crate::support::{
-    Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, run, volume_state,
+    Dialect, Job, Namespace, Node, Oracle, Running, VolumeWatch, eventually, print_screen, proves,
+    row, run, volume_state, with_archive, workload,
 };
 
 /// Stops processes of a pod with SIGSTOP: their connections stay open, but they do not respond.
@@ -89,7 +90,7 @@ fn a_grown_data_loss_stops_the_failover(namespace: &Namespace) {
         "--accept-loss",
         "1MiB",
     ];
-    let running = Running::begin_until(namespace, &failover, "1/10 create replication slots");
+    let running = Running::begin_until(namespace, &failover, "#/# create replication slots");
     running.signal("-STOP");
     // A probe that is under way must time out first.
     std::thread::sleep(std::time::Duration::from_secs(12));
@@ -224,7 +225,8 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
 fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     let namespace = Namespace::new("failover-node");
     let _roles = namespace.restrict_to(&["promote", "failover", "failover-cluster"]);
-    let report = start(&namespace);
+    let report = start_from(&namespace, &with_archive(&workload("postgres")));
+    let oracle = Oracle::begin(&namespace, Dialect::POSTGRES, "db-rw");
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let writer = Writer::begin(&namespace, "db-2");
     let volume_watch = VolumeWatch::begin(&namespace);
@@ -306,5 +308,6 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     assert_eq!(volume_state(&failed), "Bound Delete");
     assert_eq!(namespace.claims().len(), 3);
     assert!(!namespace.has_held_pods());
+    oracle.assert_announced(Job::Failover, "a failover and a rejoin");
     volume_watch.assert_never_at_risk();
 }

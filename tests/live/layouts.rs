@@ -2,8 +2,8 @@
 //! people do.
 
 use crate::support::{
-    Database, MARIADB, Namespace, POSTGRES, REDIS, codes, eventually, load_image, plain_set,
-    proves, short, workload,
+    Database, Dialect, MARIADB, Namespace, Oracle, POSTGRES, REDIS, codes, edited, eventually,
+    load_image, plain_set, proves, short, workload,
 };
 
 #[test]
@@ -219,8 +219,14 @@ fn an_only_member_with_a_plain_pvc_is_restarted_migrated_and_resized_without_an_
 fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
     load_image("repmgr:5");
     let db = Database::install(POSTGRES, "repmgr", |namespace| {
-        namespace.start(&workload("postgres-repmgr"), "db", 3);
+        // repmgr does not clone a server whose `archive_command` is empty.
+        let archive = (
+            "\"shared_buffers",
+            "archive_mode=on archive_command=true \"shared_buffers",
+        );
+        namespace.start(&edited(&workload("postgres-repmgr"), &[archive]), "db", 3);
     });
+    let oracle = Oracle::begin(&db.namespace, Dialect::POSTGRES, "db-haproxy");
     let write = "PGPASSWORD=not-a-secret psql -h db-haproxy -U postgres -c 'INSERT INTO written \
                  VALUES (1)'";
     assert!(
@@ -230,9 +236,11 @@ fn repmgrd_elects_the_candidate_in_a_switchover_and_in_a_restart() {
     );
     db.sh("db-1", write);
     assert_eq!(db.assert_healthy("a switchover"), "db-2");
+    oracle.assert_same("a switchover");
     let priorities = "psql -U postgres -d repmgr -Atc 'SELECT DISTINCT priority FROM repmgr.nodes'";
     db.sh("db-2", &format!(r#"[ "$({priorities})" = 100 ]"#));
     db.run("restart db");
     db.sh("db-1", write);
     assert_ne!(db.assert_healthy("a restart"), "db-2");
+    oracle.assert_same("a restart");
 }

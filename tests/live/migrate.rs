@@ -6,11 +6,12 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::postgres::{start, streams};
+use crate::postgres::{start, start_from, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
-    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, Running,
-    VolumeWatch, cases, eventually, field, finding, print_screen, proves, row, rows, volume_state,
+    Case, CommandResult, Dialect, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node,
+    Oracle, Running, VolumeWatch, cases, eventually, field, finding, print_screen, proves, row,
+    rows, volume_state, with_archive, workload,
 };
 
 /// Number of faults to inject, unless `KUBECTL_STATEFUL_CASES` is set.
@@ -193,7 +194,7 @@ fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
 fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     require_mover();
     let namespace = Namespace::new("migrate");
-    let report = start(&namespace);
+    let report = start_from(&namespace, &with_archive(&workload("postgres")));
     wait_for_primary(&namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
@@ -212,6 +213,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     );
     assert!(shown.stderr.contains(", then migrate db-0 "), "{shown:?}");
 
+    let oracle = Oracle::begin(&namespace, Dialect::POSTGRES, "db-rw");
     create_edge_case_files(&namespace, "db-2");
     let (before, others_before) = (listing(&namespace, "db-2"), uids(&namespace));
     let generation = namespace.field("statefulset/db", "{.metadata.generation}");
@@ -295,7 +297,9 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     proves("cleanup deletes only the old volume");
 
     source.uncordon();
+    oracle.assert_same("a migration");
     the_node_of_the_primary_is_emptied(&namespace);
+    oracle.assert_same("a drain");
     volume_watch.assert_never_at_risk();
 }
 

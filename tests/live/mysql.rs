@@ -7,8 +7,8 @@ use crate::mysql_semi_sync;
 use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, CommandResult, Namespace, codes, finding, in_turns, proves, row, rows, short,
-    workload,
+    BackgroundLoops, CommandResult, Dialect, Namespace, Oracle, codes, finding, in_turns, proves,
+    row, rows, short, workload,
 };
 
 /// The differences between MySQL and MariaDB.
@@ -179,7 +179,10 @@ pub(crate) fn switchovers_and_scale_down_of_mariadb_lose_no_data() {
         &namespace,
     );
     status_is_correct(MARIADB, &namespace);
+    let oracle = Oracle::begin(&namespace, Dialect::MYSQL, "maria-rw");
     switches_over(MARIADB, &namespace);
+    oracle.assert_same("a switchover");
+    oracle.end();
     scales_down_and_undoes(MARIADB, &namespace);
     two_members_accept_writes(MARIADB, &namespace);
 }

@@ -56,7 +56,7 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
         &["--to", "1", "--yes", "--allow", "data-loss"],
         0,
         &[
-            "without data loss",
+            "the latest writes may be LOST",
             "are saved in its data directory",
             &done,
         ],

@@ -42,6 +42,13 @@ pub(crate) fn commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_han
     ];
     namespace.refuses(&["promote", "my", "--to", "1"], &expected);
     proves("a candidate that requires more acknowledgements than it would get is refused");
+    // Even a persisted default would differ from the configuration of the other members.
+    MYSQL.sql(
+        namespace,
+        "my-1",
+        "SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = DEFAULT; RESET PERSIST \
+         rpl_semi_sync_source_wait_for_replica_count",
+    );
     disable(MYSQL, namespace, &words);
 }
 

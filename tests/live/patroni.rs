@@ -1,14 +1,14 @@
 //! Patroni: status, switchovers, migration, scale-down and failover.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::a_primary_is_migrated;
 use crate::patroni_failover::the_leader_fails_while_patroni_is_paused;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, eventually, finding, in_turns, proves, row, rows,
-    short, workload,
+    BackgroundLoops, Dialect, Namespace, Oracle, Running, codes, edited, eventually, finding,
+    in_turns, proves, row, rows, short, workload,
 };
 
 fn runs(report: &Value) -> bool {
@@ -93,6 +93,52 @@ fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     a_member_is_removed_and_added_again(&namespace);
     unsuitable_candidates_are_refused(&namespace);
     the_leader_fails_while_patroni_is_paused(&namespace);
+}
+
+/// Changes of `patroni.yml`. Patroni drops all slots but its own, and overwrites `pg_hba.conf` if
+/// its rules are outside `bootstrap`.
+const IN_PRODUCTION: [(&str, &str); 4] = [
+    ("{shared_buffers", "{archive_mode: 'on', shared_buffers"),
+    ("ttl: 20", "ttl: 20\n    slots: {barman: {type: physical}}"),
+    ("pg_hba:", "unused:"),
+    (
+        "initdb:",
+        "pg_hba: [host replication all all md5, host all all all md5]\n  initdb:",
+    ),
+];
+
+const OWN_CONFIGURATION: [(&str, &str); 2] = [
+    (
+        "volumeMounts: [",
+        "volumeMounts: [{name: config, mountPath: /etc/patroni}, ",
+    ),
+    (
+        "containers:",
+        "volumes: [{name: config, configMap: {name: patroni}}]\n      containers:",
+    ),
+];
+
+#[test]
+fn settings_access_rules_and_the_archive_follow_the_leader() {
+    let namespace = Namespace::new("patroni");
+    let file = edited(
+        include_str!("../cluster/images/patroni/patroni.yml"),
+        &IN_PRODUCTION,
+    );
+    let config = json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "patroni"},
+        "data": {"patroni.yml": file},
+    });
+    namespace.apply(&config.to_string());
+    namespace.start(&edited(&workload("patroni"), &OWN_CONFIGURATION), "pat", 3);
+    let (_, [candidate, _]) = members(&namespace);
+
+    let oracle = Oracle::begin(&namespace, Dialect::POSTGRES, "pat");
+    namespace.job(&format!("promote pat --to {candidate}"));
+    wait_for_primary(&namespace, &candidate);
+    oracle.assert_same("a switchover");
 }
 
 fn status_shows_leader_pause_and_lag(namespace: &Namespace) {
@@ -222,14 +268,14 @@ fn switches_over(namespace: &Namespace) {
         running.signal("-KILL");
         running.end();
     };
-    killed_at(&second, "2/3 run a Patroni switchover");
+    killed_at(&second, "#/# run a Patroni switchover");
     namespace.changes(&["resume", "pat", "--take-over", "--yes"]);
     wait_for_primary(namespace, &second);
     loops.until_written(20);
     proves(
         "killed during the request to Patroni: resume ends with the candidate as the only leader",
     );
-    killed_at(&first, "1/3 check that Patroni");
+    killed_at(&first, "#/# check that Patroni");
     namespace.changes(&["undo", "pat", "--take-over", "--yes"]);
     wait_for_primary(namespace, &second);
     proves("killed before the request to Patroni: undo keeps the leader");

@@ -13,8 +13,8 @@ use crate::permissions::CHANGE;
 use crate::postgres::{Session, start, start_from, streams};
 use crate::promote_request;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, command, eventually, in_turns, print_screen, proves, row,
-    rows, workload,
+    BackgroundLoops, Dialect, Namespace, Oracle, Running, command, eventually, in_turns,
+    print_screen, proves, row, rows, with_archive, workload,
 };
 
 /// Writes numbers through a Service and directly to every member, from inside a running pod, and
@@ -267,7 +267,7 @@ fn assert_manual_endpoints(namespace: &Namespace, primary: &str) {
 #[test]
 pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     let namespace = Namespace::new("promote-pg");
-    start(&namespace);
+    start_from(&namespace, &with_archive(&workload("postgres")));
     namespace.apply(
         &MANUAL_ENDPOINTS.replace("ADDRESS", &namespace.field("pod/db-0", "{.status.podIP}")),
     );
@@ -295,6 +295,7 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     assert!(dry.to_string().contains("once it has all WAL"), "{dry}");
     proves("the plan promotes at the end of the WAL, without waiting for a restart");
 
+    let oracle = Oracle::begin(&namespace, Dialect::POSTGRES, "db-rw");
     let writer = Writer::begin(&namespace, "db-2");
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes", "--verify-write"]);
     assert!(
@@ -309,6 +310,7 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     assert_eq!(service_target(&namespace), "db-1");
     assert_manual_endpoints(&namespace, "db-1");
     wait_for_primary(&namespace, "db-1");
+    oracle.assert_same("a switchover");
     let query = "SELECT pg_is_in_recovery(), current_setting('statement_timeout')";
     assert_eq!(
         namespace.console(&["db", "--", "psql", "-Atc", query]),
@@ -324,6 +326,7 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     wait_for_primary(&namespace, "db-0");
     assert_manual_endpoints(&namespace, "db-0");
     writer.until_more();
+    oracle.assert_same("a switchover back");
     let acknowledged = writer.end();
     assert_nothing_lost(&namespace, "db-0", &acknowledged);
     assert_eq!(service_target(&namespace), "db-0");
@@ -342,7 +345,7 @@ pub(crate) fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     };
     assert_eq!(
         (slots("db-0").trim(), slots("db-1").trim()),
-        ("db_1 db_2", "")
+        ("barman db_1 db_2", "")
     );
     let read_only = namespace.sql("db-1", "SHOW default_transaction_read_only");
     let left = namespace
@@ -520,7 +523,7 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
         running.signal("-KILL");
         running.end();
     };
-    begun("2/9 configure db-0");
+    begun("#/# configure db-0");
     namespace.changes(&["undo", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-0");
     writer.until_more();
@@ -537,7 +540,7 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     wait_for_primary(&namespace, "db-0");
     writer.until_more();
 
-    begun("5/10 shut down PostgreSQL on db-0");
+    begun("#/# shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     writer.until_more();
@@ -628,6 +631,19 @@ fn alter(namespace: &Namespace, pod: &str, words: &str) {
     namespace.sql(pod, "SELECT pg_reload_conf()");
 }
 
+fn a_candidate_without_archive_mode_is_restarted_first(namespace: &Namespace) {
+    alter(namespace, "db-0", "archive_command = 'test -e %p'");
+    for fix in ["promote db --to db-0", "restart db-1"] {
+        namespace.refuses(
+            &["promote", "db", "--to", "1"],
+            &["archiving would stop", fix],
+        );
+        namespace.job(fix);
+    }
+    assert_eq!(namespace.sql("db-1", "SHOW archive_mode").trim(), "on");
+    proves("a switchover that would end the archive is refused, and its fixes work");
+}
+
 /// Has the primary archive one file and then no more: before the first archived file, the number of
 /// waiting files is unknown.
 fn leave_unarchived(namespace: &Namespace) {
@@ -712,6 +728,8 @@ fn unsafe_switchovers_are_refused_and_a_plan_lists_the_transactions_that_it_ends
         "{dry:?}"
     );
     proves("only the missing slot is created");
+
+    a_candidate_without_archive_mode_is_restarted_first(&namespace);
 
     namespace.sql("db-0", "CREATE TABLE unfinished (n int)");
     let _idle = Session::open(

@@ -77,7 +77,7 @@ pub(crate) fn undo_discards_a_promotion_that_was_requested_but_has_not_happened(
     let running = Running::begin_until(
         namespace,
         &["promote", "db", "--to", "1", "--yes"],
-        "5/10 shut down PostgreSQL on db-0",
+        "#/# shut down PostgreSQL on db-0",
     );
     eventually("a requested promotion", || {
         let sessions = namespace.sql(

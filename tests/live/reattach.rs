@@ -165,7 +165,7 @@ fn the_migration_after_a_switchover_is_resumed(namespace: &Namespace) {
     let mut asked = Running::at_terminal(namespace, &["migrate", primary]);
     asked.wait_for_output("[y/N]");
     asked.answer("y");
-    asked.wait_for_output("run these 3 steps");
+    asked.wait_for_output("run these 4 steps");
     asked.answer("n");
     let declined = asked.end();
     assert!(
@@ -194,7 +194,7 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
 
     let moving = eventually("a migration that starts", || {
         let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
-        if moving.prints("/3 wait for db-2") {
+        if moving.prints("#/# wait for db-2") {
             Ok(moving)
         } else {
             Err(moving.end().combined())

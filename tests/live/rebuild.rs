@@ -6,8 +6,8 @@ use serde_json::Value;
 use crate::migrate::node_of;
 use crate::redis::{has_master, healthy, redis_cli};
 use crate::support::{
-    Database, Engine, MYSQL, Namespace, Node, REDIS, Running, finding, print_screen, proves, row,
-    volume_state, workload,
+    Database, Engine, MARIADB, MYSQL, Namespace, Node, POSTGRES, REDIS, Running, finding,
+    print_screen, proves, row, volume_state, workload,
 };
 
 /// Number of keys on the master.
@@ -312,6 +312,64 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     namespace.until("redis", "all replicas up to date", healthy("redis"));
     assert_no_leftovers(&namespace, &source);
     proves("the node is back, and the old volume is deleted");
+}
+
+#[test]
+fn mysql_is_rebuilt_as_an_exact_copy() {
+    is_copied_exactly(MYSQL, "InnoDB");
+}
+
+#[test]
+fn mariadb_is_rebuilt_as_an_exact_copy() {
+    is_copied_exactly(MARIADB, "Aria");
+}
+
+/// The text of a `FLOAT` has only six digits.
+fn is_copied_exactly(engine: Engine, storage_engine: &str) {
+    let db = Database::start(engine, "exact");
+    let client = "MYSQL_PWD=not-a-secret mysql -u root -BNe";
+    db.sh(
+        &db.pod(0),
+        &format!(
+            "{client} 'CREATE DATABASE exact; CREATE TABLE exact.numbers (n float) \
+             ENGINE={storage_engine}; INSERT INTO exact.numbers VALUES (1234567)'"
+        ),
+    );
+    db.run("rebuild SET-2");
+    db.sh(
+        &db.pod(2),
+        &format!("{client} 'SELECT n + 0e0 FROM exact.numbers' | grep -x 1234567"),
+    );
+    db.run("cleanup SET");
+    db.assert_healthy("a rebuild");
+}
+
+#[test]
+fn postgres_is_rebuilt_with_a_tablespace_on_a_second_pvc() {
+    let manifest = workload("postgres");
+    let (_, template) = manifest
+        .split_once("  volumeClaimTemplates:\n")
+        .expect("a PVC template");
+    let mount = "        - {name: data, mountPath: /var/lib/postgresql/data}\n";
+    let manifest = format!("{manifest}{}", template.replace("data}", "fast}")).replace(
+        mount,
+        &format!("{mount}        - {{name: fast, mountPath: /fast}}\n"),
+    );
+    let db = Database::install(POSTGRES, "tablespace", |namespace| {
+        namespace.apply(&manifest);
+    });
+    for ordinal in 0..3 {
+        db.sh(&db.pod(ordinal), "install -d -o 999 /fast/space");
+    }
+    db.sh(
+        "db-0",
+        "psql -U postgres -c \"CREATE TABLESPACE fast LOCATION '/fast/space'\" -c 'ALTER TABLE \
+         written SET TABLESPACE fast'",
+    );
+    db.run("rebuild SET-2");
+    db.sh("db-2", "psql -U postgres -c 'SELECT count(*) FROM written'");
+    db.run("cleanup SET");
+    db.assert_healthy("a rebuild of two volumes");
 }
 
 #[test]

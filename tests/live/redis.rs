@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, command, finding, in_turns, proves, row, rows,
-    short, workload,
+    BackgroundLoops, Dialect, Namespace, Oracle, Running, codes, command, finding, in_turns,
+    proves, row, rows, short, workload,
 };
 
 /// Runs a command on the server of a pod, and returns its output without the last line break.
@@ -280,6 +280,11 @@ fn status_is_correct(namespace: &Namespace) {
         "pod/redis-0"
     );
     redis_cli(namespace, "redis-0", "CONFIG SET appendonly yes");
+    redis_cli(
+        namespace,
+        "redis-0",
+        "CONFIG SET save '3600 1 300 100 60 10000'",
+    );
     namespace.until("redis", "persistence", |report| {
         !codes(report).contains(&"persistence-off")
     });
@@ -305,15 +310,16 @@ fn switches_over(namespace: &Namespace) {
             has_master(report, master)
         });
     };
-    killed_at("1/9 check that redis-0");
+    killed_at("#/# check that redis-0");
     namespace.changes(&["undo", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-0");
     proves("killed before the switchover: undo keeps the master");
-    killed_at("4/9 switch the master from redis-0");
+    killed_at("#/# switch the master from redis-0");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-1");
     proves("killed during the switchover: resume ends with redis-1 as the only master");
 
+    let oracle = Oracle::begin(namespace, Dialect::REDIS, "redis-rw");
     let turns = in_turns("redis-1", "redis-0", 1);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&[
@@ -327,7 +333,9 @@ fn switches_over(namespace: &Namespace) {
         ]);
         assert!(!done.combined().contains("not-a-secret"), "{done:?}");
         wait_for_primary(to);
+        oracle.assert_same("a switchover");
     }
+    oracle.end();
     let safe = loops.end_without_loss("redis-1", &members, &|pod| WRITERS.read(namespace, pod));
     proves(format!(
         "{} switchovers between redis-0 and redis-1: {safe}",

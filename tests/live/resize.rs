@@ -7,7 +7,7 @@ use crate::support::{
     plain_set, proves, run,
 };
 
-fn helm_upgrade(namespace: &Namespace, values: &str) -> CommandResult {
+pub(crate) fn helm_upgrade(namespace: &Namespace, values: &str) -> CommandResult {
     let [tool, chart] = ["scripts/tool", "tests/chart"]
         .map(|path| format!("{}/{path}", env!("CARGO_MANIFEST_DIR")));
     run(

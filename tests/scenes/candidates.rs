@@ -153,7 +153,7 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_at_its_end(
 }
 
 /// The objects of a manifest whose StatefulSet `name` is called db, as in the recordings.
-fn renamed_to_db(manifest: &str, name: &str) -> Scene {
+pub(crate) fn renamed_to_db(manifest: &str, name: &str) -> Scene {
     let rename = |text: String, place: &str| text.replace(&place.replace("db", name), place);
     on_three_nodes(
         &["db-", ": db}", ": db,", "Name: db", "  name: db\n"]

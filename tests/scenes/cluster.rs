@@ -246,6 +246,8 @@ pub(crate) struct Cluster {
     pub(crate) shutdowns: Vec<String>,
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
+    /// The output of the probe for the preconditions of a plan.
+    pub(crate) preconditions: &'static str,
     /// If it is set, helper pods run, and log this line.
     pub(crate) helper_log: Option<&'static str>,
     objects: BTreeMap<String, Value>,
@@ -271,6 +273,7 @@ impl Cluster {
             replication: None,
             shutdowns: Vec::new(),
             log_file: "",
+            preconditions: "login works\nend\n",
             helper_log: None,
             objects: BTreeMap::new(),
             changes: 0,

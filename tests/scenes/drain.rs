@@ -127,9 +127,10 @@ fn members_that_would_be_down_together_are_listed_before_any_change() {
         scene
             .run(&["drain", "node-3", "--yes"])
             .expect_exit(4)
-            .contains("it keeps db-1 in shop")
+            .contains("db-1 stays on node-3")
     );
-    assert_eq!(replaced(&scene), ["db-2"]);
+    // With db-2 down, the suggested migration of db-1 would be refused.
+    assert_eq!(scene.changes(), [""; 0]);
 }
 
 #[test]

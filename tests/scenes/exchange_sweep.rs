@@ -66,7 +66,7 @@ pub(crate) fn one_local_volume() -> Scene {
 
 /// Any node can mount any mix of these volumes, and the StatefulSet controller is always the first
 /// to create a PVC.
-fn two_network_volumes() -> Scene {
+pub(crate) fn two_network_volumes() -> Scene {
     let (_, template) = MANIFEST.split_once("  volumeClaimTemplates:\n").unwrap();
     let mount = "        - {name: data, mountPath: /var/lib/postgresql/data}\n";
     let manifest = [MANIFEST, &template.replace("data}", "wal}")]

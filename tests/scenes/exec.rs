@@ -18,7 +18,7 @@ const STATUS: u8 = 3;
 const CLOSE: u8 = 255;
 
 /// A command that the program runs in a pod.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
     pub(crate) pod: String,
     pub(crate) container: String,
@@ -43,6 +43,13 @@ impl Call {
         self.argv
             .get(2)
             .is_some_and(|script| script.contains("stopping*) kill -INT"))
+    }
+
+    /// Whether it tests the preconditions of a plan.
+    pub(crate) fn tests_preconditions(&self) -> bool {
+        self.argv.get(2).is_some_and(|script| {
+            script.contains("test_standby_login") || script.contains("test_replica_login")
+        })
     }
 
     /// Whether it prints the log file of a server.

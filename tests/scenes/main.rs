@@ -20,6 +20,7 @@
 //!   `recorded("rabbitmq/4.0.5/queues-healthy.txt")`.
 //! - `scene.shell("kubectl ...")` runs the real kubectl; `scene.run_suggestion(finding)` runs the
 //!   command that a finding suggests.
+//! - If `scene.run(...)` is refused, `fixes` follows the printed fixes on copies of the cluster.
 //! - The closure of `exec` can keep state between commands, and can change the cluster.
 //! - `scene.start(...)` returns while the program runs. It can then be interrupted, the cluster be
 //!   changed, or the API server stop.
@@ -39,6 +40,7 @@ mod discovery;
 mod disks;
 mod exec;
 mod fault;
+mod fixes;
 mod forgery;
 mod hazards;
 mod nodes;
@@ -71,7 +73,10 @@ mod check;
 mod clickhouse;
 mod cockroachdb;
 mod completion;
+mod configuration;
+mod consequences;
 mod console;
+mod copies;
 mod credentials;
 mod databases;
 mod dead_ends;
@@ -94,20 +99,25 @@ mod migrate_interference;
 mod migrate_other_users;
 mod mongodb;
 mod mysql;
+mod mysql_configuration;
+mod mysql_preconditions;
 mod namespace_owner;
 mod nats;
 mod new_volumes;
 mod next_pod;
+mod no_master;
 mod offline;
 mod pause;
 mod pause_length;
 mod permissions;
 mod pods;
+mod preconditions;
 mod preflight;
 mod primary_volumes;
 mod promotions;
 mod questions;
 mod rabbitmq;
+mod redis_configuration;
 mod refusals;
 mod related_objects;
 mod resize;
@@ -132,6 +142,7 @@ mod tenant_owner;
 mod tenant_quote;
 mod tenant_secrets;
 mod vault;
+mod wal_archive;
 mod watch;
 mod yugabytedb;
 

@@ -270,7 +270,10 @@ fn scale_down_needs_exactly_the_documented_roles() {
             .collect()
     };
     generate("journal", &on(&["configmaps", "leases"]));
-    generate("scale-down", &on(&["statefulsets/scale"]));
+    let mut scaling: BTreeSet<Permission> = on(&["statefulsets/scale"]);
+    // For `managedFields`, which the fake server does not record for a StatefulSet.
+    scaling.insert(Permission::new("patch", "apps", "statefulsets", ""));
+    generate("scale-down", &scaling);
     generate(
         "change",
         &(&scene.permissions()

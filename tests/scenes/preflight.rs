@@ -142,7 +142,7 @@ fn a_finished_pod_a_full_quota_and_unreadable_quotas_block_nothing() {
     limit_pvcs(&scene, 3);
     let plan = dry_run(&scene, &EXCHANGE).expect_exit(0);
     assert!(
-        plan.contains("found no obstacle") && plan.contains("new logins"),
+        plan.contains("found no obstacle") && !plan.contains("new logins"),
         "{plan:?}"
     );
 

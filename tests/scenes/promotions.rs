@@ -15,12 +15,13 @@ use kubectl_stateful::model::{FENCE_LABEL, KEEPER_LABEL, keeper_name};
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a
 /// switchover needs exist.
 pub(crate) fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
-    if call.argv[2].contains("pg_waldump") {
+    let script = call.argv.get(2)?;
+    if script.contains("pg_waldump") {
         return prints(
             json!({"from": "0/50521B0", "end": "0/50521B0", "commits": 0, "said": ""}).to_string(),
         );
     }
-    if call.argv[2].contains("relpersistence") {
+    if script.contains("relpersistence") {
         return prints("end");
     }
     if !call.args().iter().any(|arg| arg.contains("'in_recovery'")) {

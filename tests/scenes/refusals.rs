@@ -461,3 +461,46 @@ fn remaining_volumes_without_space() {
         &["--allow crash"],
     );
 }
+
+#[test]
+fn no_override_is_offered_while_another_obstacle_has_no_fix() {
+    let scene = generic_scene();
+    scene.patch(
+        "statefulsets/db",
+        json!({"metadata": {"finalizers": ["example.com/backup"]}}),
+    );
+    scene.cluster(|cluster| cluster.remove("statefulsets/db"));
+    let output = scene.run(&TO_TWO).expect_exit(4);
+    assert!(
+        output.stderr.matches("  reason  ").count() > 1,
+        "{output:?}"
+    );
+    assert!(!output.contains("--allow"), "{output:?}");
+}
+
+#[test]
+fn an_untested_engine_is_named_with_the_other_obstacles() {
+    let scene = unverified_scene();
+    scene.cluster(|cluster| cluster.used_bytes = 10 << 30);
+    assert_refused(
+        &scene,
+        &["scale-down", "ledger-crdb", "--replicas", "3"],
+        &["--allow crash", "--unverified"],
+    );
+}
+
+#[test]
+fn a_promotion_names_the_obstacles_of_its_candidate_with_those_of_the_database() {
+    let scene = crate::postgres::postgres();
+    scene.patch(
+        "statefulsets/db",
+        json!({"status": {"updateRevision": "two"}}),
+    );
+    let unready = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
+    scene.patch("pods/db-1", unready);
+    assert_refused(
+        &scene,
+        &["promote", "db", "--to", "1"],
+        &["a rollout is", "db-1 is not ready"],
+    );
+}

@@ -366,3 +366,13 @@ fn the_suggested_size_makes_the_volume_of_a_candidate_large_enough() {
         .expect_exit(0);
     assert_exchanges(&scene, &["--to", "1"], "no Service leads only to db-0");
 }
+
+#[test]
+fn additional_pvcs_of_the_primary_are_named_as_the_obstacle() {
+    let scene = without_write_service(two_sets());
+    add_unmounted_volumes(&scene, "db", ["dumps", "logs"]);
+    let refused = scene
+        .run(&["promote", "db", "--to", "db-read-1", "--dry-run"])
+        .expect_exit(4);
+    assert!(refused.contains("number of PVCs differs"), "{refused:?}");
+}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::cluster::Cluster;
 use super::exec::{Answer, Call};
 use super::fault::{Fault, PlannedFault};
+use super::fixes::{self, Attempt};
 use super::nodes::ARCHITECTURE;
 use super::program::{Home, PROGRAM, kubeconfig, require_program};
 use super::request::{ApiRequest, Permission};
@@ -42,6 +43,7 @@ impl Scene {
         let state = Arc::new(Mutex::new(ServerState {
             cluster: Cluster::new(namespace),
             exec: Box::new(|_, _| None),
+            answers: Vec::new(),
             forbidden: BTreeSet::new(),
             denies: None,
             requests: Vec::new(),
@@ -187,10 +189,45 @@ impl Scene {
         self.program = program;
     }
 
-    /// Runs the program until it exits.
+    /// Runs the program until it exits. The fixes of a refusal must lead somewhere.
     #[track_caller]
     pub(crate) fn run(&self, args: &[&str]) -> Output {
-        self.finish(self.program(args), &mpsc::channel().1)
+        self.state().answers.clear();
+        let output = self.finish(self.program(args), &mpsc::channel().1);
+        if let Err(report) = fixes::follow(args, &output, &|attempt| self.try_on_copy(attempt)) {
+            panic!("{report}");
+        }
+        output
+    }
+
+    /// Tries fixes without a trace in this scene; `None` if it has no response to a request.
+    fn try_on_copy(&self, attempt: &Attempt) -> Option<Output> {
+        let mut copy = self.copy();
+        copy.program.clone_from(&self.program);
+        if attempt.args[0] == "migrate" {
+            copy.install_mover();
+        }
+        copy_files(&self.home.path(".local"), &copy.home.path(".local"));
+        copy.state().forbidden.clone_from(&self.state().forbidden);
+        copy.state().denies = self.state().denies;
+
+        // The closure of a scene may count its calls, so it gets only those that are new.
+        let original = Arc::clone(&self.state);
+        copy.exec(move |cluster, call| {
+            let original = &mut *original.lock().unwrap();
+            if let Some((_, answer)) = original.answers.iter().rfind(|(known, _)| known == call) {
+                return Some(answer.clone());
+            }
+            (original.exec)(cluster, call)
+        });
+
+        for change in &attempt.changes {
+            copy.cluster(|cluster| change.apply(cluster))?;
+        }
+        let args: Vec<&str> = attempt.args.iter().map(String::as_str).collect();
+        let output = Running::start(copy.program(&args)).wait();
+        let unexpected = std::mem::take(&mut copy.state().unexpected);
+        unexpected.is_empty().then_some(output)
     }
 
     /// Starts the program.
@@ -357,6 +394,7 @@ impl Scene {
             unexpected.is_empty(),
             "unexpected requests: {unexpected:#?}\n{output:?}"
         );
+        crate::consequences::assert_no_false_promise(&output);
         output
     }
 
@@ -379,6 +417,23 @@ impl Drop for Scene {
                 unexpected.is_empty(),
                 "unexpected requests: {unexpected:#?}"
             );
+        }
+    }
+}
+
+/// Copies the regular files below a directory, if it exists.
+fn copy_files(from: &Path, to: &Path) {
+    let Ok(entries) = std::fs::read_dir(from) else {
+        return;
+    };
+    std::fs::create_dir_all(to).unwrap();
+    for entry in entries.flatten() {
+        let source = entry.path();
+        let target = to.join(entry.file_name());
+        if source.is_file() {
+            std::fs::copy(&source, &target).unwrap();
+        } else {
+            copy_files(&source, &target);
         }
     }
 }

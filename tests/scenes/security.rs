@@ -277,7 +277,7 @@ fn a_journal_of_another_statefulset_cluster_or_version_is_refused_and_writes_no_
             json!("20260101-000000-001"),
             "it has run 20260101-000000-001",
         ),
-        ("/format", json!(5), "the journal has format 5"),
+        ("/format", json!(999), "the journal has format 999"),
         ("/phases", json!(null), "cannot read the journal"),
         (
             "/goal",
@@ -377,7 +377,7 @@ fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
     let scene = with_neighbour();
     let text = "x\nhint: evil\u{1b}]52;c;evil\u{7}";
     forge(&scene, &json!({"wait": {"description": text}}), |plan| {
-        (plan["summary"], plan["notes"]) = (json!(text), json!([text]));
+        (plan["summary"], plan["notes"]) = (json!({"data": text}), json!([text]));
         plan["phases"][0]["steps"][0]["ensures"] =
             json!([{"set": {"annotation": {"key": text, "value": ""}}}]);
     });

@@ -373,3 +373,36 @@ fn sentinels_of_earlier_pods_are_reported_if_they_prevent_a_failover() {
         "{output:?}"
     );
 }
+
+#[test]
+fn sentinels_are_reset_after_a_switchover_only_if_the_old_master_announces_another_host() {
+    let resets = |scene: Scene| {
+        let plan = scene.plan(&["promote", "node", "--to", "1"]);
+        plan.to_string()
+            .contains("forget the second address of node-0")
+    };
+    assert!(!resets(healthy(|_, state| state)));
+    assert!(resets(healthy(|_, state| state.replacen(
+        "node-0.node",
+        "10.0.0.1",
+        1
+    ))));
+}
+
+#[test]
+fn a_member_that_the_sentinels_list_twice_is_reported_with_its_repair() {
+    let scene = healthy(|_, state| {
+        let list = "== replicas mymaster\n";
+        state.replace(
+            list,
+            &format!("{list}name\nsecond\nip\n10.0.0.2\nport\n6379\nflags\nslave\n"),
+        )
+    });
+    let output = scene.run(&["status", "node", "--check"]).expect_exit(8);
+    assert!(
+        output.contains("list a member twice") && output.contains("--to node-0"),
+        "{output:?}"
+    );
+    let plan = scene.plan(&["promote", "node", "--to", "node-0"]);
+    assert!(plan.to_string().contains("SENTINEL RESET"), "{plan}");
+}

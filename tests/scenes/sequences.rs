@@ -65,6 +65,15 @@ fn the_journal_of_another_machine_moves_no_member_of_another_database() {
             .contains("names other members of a node")
     );
     assert_eq!(replaced(&scene), ["a-0"]);
+
+    scene
+        .run(&[&["drain", "node-1", "--for-good"], &CONFIRMED[..]].concat())
+        .expect_exit(0);
+    let finished = scene
+        .copy()
+        .run(&["resume", "a", "--dry-run"])
+        .expect_exit(0);
+    assert!(finished.contains("no member left to move"), "{finished:?}");
 }
 
 #[test]

@@ -31,6 +31,8 @@ type Exec = Box<dyn FnMut(&mut Cluster, &Call) -> Option<Answer> + Send>;
 pub(crate) struct ServerState {
     pub(crate) cluster: Cluster,
     pub(crate) exec: Exec,
+    /// The results of `exec` since the start of the latest `Scene::run`.
+    pub(crate) answers: Vec<(Call, Answer)>,
     /// Permissions that the user does not have: `create configmaps`.
     pub(crate) forbidden: BTreeSet<String>,
     /// The requests that an admission webhook denies.
@@ -327,6 +329,9 @@ impl ServerState {
             self.cluster.shutdowns.push(call.pod);
             return prints("");
         }
+        if call.tests_preconditions() {
+            return prints(self.cluster.preconditions);
+        }
         if call.reads_log_file() {
             return prints(self.cluster.log_file);
         }
@@ -335,7 +340,9 @@ impl ServerState {
         let reads_selinux_level = call.args() == ["cat", "/proc/self/attr/current"];
         let answer = (self.exec)(&mut self.cluster, &call)
             .or_else(|| prints("").filter(|_| is_shell_test || reads_selinux_level));
-        if answer.is_none() {
+        if let Some(answer) = &answer {
+            self.answers.push((call, answer.clone()));
+        } else {
             self.unexpected.push(format!(
                 "command {:?} in {} with input {:?}",
                 call.args(),

@@ -3,6 +3,7 @@
 use crate::exec::exits;
 use crate::postgres::postgres;
 use crate::promotions::postgres_answer;
+use crate::restart::add_first_revision;
 use crate::scene::Scene;
 
 /// Runs a command with `--context`. It must suggest a command, and each call of kubectl in its
@@ -27,6 +28,7 @@ fn run_with_context(scene: &Scene, line: &str) -> String {
 fn with_free_node() -> Scene {
     let mut scene = postgres();
     scene.install_mover();
+    add_first_revision(&scene, "db");
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene
 }

@@ -270,7 +270,7 @@ fn no_screen_has_a_stored_text_as_its_own() {
     stored["ensures"] = json!([{"engine": {"code": "x", "params": {}, "description": text}}]);
     let undo = json!({"notes": [text], "barrier": text, "finally": stored});
     let plan = json!({
-        "summary": text,
+        "summary": {"promise": text, "data": text, "clients": text, "result": text},
         "notes": [text],
         "cleanupNotes": [text],
         "interimNotes": [text],

@@ -42,6 +42,8 @@ const NEIGHBOUR_VOLUME: &str = "persistentvolumes/victim-neighbour";
 
 const RESERVED_NODE: &str = "nodes/victim-node";
 
+const COPY_CLAIM: &str = "kubectl-stateful-data-db-0";
+const READER: &str = "pods/kubectl-stateful-db-0-source";
 const HELPER: &str = "pods/kubectl-stateful-db-1";
 
 const VOLUME_REFUSAL: &str = "its claimRef names no PVC of that database";
@@ -458,7 +460,8 @@ fn an_endpoint_gets_the_address_and_node_of_its_pod_and_not_those_in_the_journal
         "from": target("pods/db-0", "10.0.0.1"),
         "to": target("pods/db-1", "10.9.9.9"),
     });
-    resume_forged(&scene, &json!({"replaceEndpoint": replacement})).expect_exit(0);
+    let output = resume_forged(&scene, &json!({"replaceEndpoint": replacement})).expect_exit(0);
+    assert!(!output.contains("10.9.9.9"), "{output:?}");
 
     let pod = scene.object("pods/db-1");
     assert_eq!(
@@ -560,6 +563,103 @@ fn a_colleague_returns_a_member_to_a_node_that_stays_cordoned() {
     assert_runs_on(&scene, "node-1", &output);
     let changes = scene.changes().join("\n");
     assert!(!changes.contains("nodes/node-1"), "{changes}");
+}
+
+#[test]
+fn the_old_volume_proves_the_node_of_a_member_whose_pods_are_gone() {
+    let scene = scheduled_scene(&["data"]);
+    let volume =
+        scene.cluster(|cluster| name_of(cluster.volume_of("data-db-0").unwrap()).to_owned());
+    scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
+    scene.kill_when(&MIGRATE, |cluster| {
+        is_held(cluster) && cluster.find(WRITER).is_none()
+    });
+    scene.cluster(|cluster| cluster.remove(READER));
+    scene.kill_when(&["undo", "db", "--yes", "--take-over"], |cluster| {
+        !is_held(cluster)
+    });
+
+    let unproven = scene.copy();
+    let patch = json!({"metadata": {"annotations": {"kubectl-stateful.io/used-on": null}}});
+    unproven.patch(&format!("persistentvolumes/{volume}"), patch);
+    let refused = as_colleague(&unproven, &["resume", "db"]).expect_exit(4);
+    assert!(refused.contains(NODE_REFUSAL), "{refused:?}");
+
+    let output = as_colleague(&scene, &["resume", "db"]).expect_exit(0);
+    assert_runs_on(&scene, "node-1", &output);
+    assert!(output.contains("toleration"), "{output:?}");
+    assert_eq!(scene.object("nodes/node-1")["spec"]["unschedulable"], true);
+}
+
+#[test]
+fn only_a_run_of_this_machine_makes_a_static_volume_available_again() {
+    for is_foreign in [true, false] {
+        let scene = scheduled_scene(&["data"]);
+        scene.add(
+            "persistentvolumes",
+            local_volume("pool", "node-4", "Retain"),
+        );
+        scene.kill_when(&MIGRATE, |cluster| cluster.volume_of(COPY_CLAIM).is_some());
+        if is_foreign {
+            let output = as_colleague(&scene, &["undo", "db"]).expect_exit(0);
+            assert!(
+                output.contains(&format!("the PV of pvc/{COPY_CLAIM}")),
+                "{output:?}"
+            );
+            assert!(output.contains("pv/pool is retained"), "{output:?}");
+        } else {
+            scene
+                .run(&["undo", "db", "--yes", "--take-over"])
+                .expect_exit(0);
+        }
+        let volume = scene.object("persistentvolumes/pool");
+        assert_eq!(volume["spec"]["claimRef"].is_object(), is_foreign);
+    }
+}
+
+#[test]
+fn a_foreign_run_restores_only_a_reclaim_policy_that_the_volume_has_had() {
+    for policy in ["Retain", "Delete"] {
+        let scene = postgres();
+        let own = own_volume(&scene);
+        scene.patch(
+            &own,
+            json!({"spec": {"persistentVolumeReclaimPolicy": policy}}),
+        );
+        for (stage, expected) in [("protect", "Retain"), ("unprotect", policy)] {
+            scene.shell("rm -rf .local").expect_exit(0);
+            resume_forged(&scene, &rebuild_stage(&scene, stage, "nodes/node-3", &own))
+                .expect_exit(0);
+            assert_eq!(
+                scene.object(&own)["spec"]["persistentVolumeReclaimPolicy"],
+                expected
+            );
+        }
+    }
+}
+
+#[test]
+fn a_running_copy_pod_does_not_prove_that_its_pvc_is_bound() {
+    let scene = scheduled_scene(&["data"]);
+    scene.kill_when(&MIGRATE, |cluster| {
+        [WRITER, READER].iter().all(|name| {
+            cluster
+                .find(name)
+                .is_some_and(|pod| pod["status"]["phase"] == "Running")
+        })
+    });
+    scene.cluster(|cluster| {
+        let volume = name_of(cluster.volume_of(COPY_CLAIM).unwrap()).to_owned();
+        cluster.remove(&format!("persistentvolumes/{volume}"));
+        let pending = json!({
+            "metadata": {"annotations": null},
+            "spec": {"volumeName": null},
+            "status": {"phase": "Pending"},
+        });
+        cluster.change(&format!("persistentvolumeclaims/{COPY_CLAIM}"), pending);
+    });
+    let output = as_colleague(&scene, &["resume", "db", "--timeout=3s"]);
+    assert!(output.contains("is not bound yet"), "{output:?}");
 }
 
 /// Three members with network volumes. Only q-1 is on node-2.

@@ -9,9 +9,16 @@
 
 mod image;
 mod mysql;
+mod mysql_configuration;
+mod mysql_preconditions;
 mod node;
 mod postgres;
 mod postgres_candidates;
+mod postgres_configuration;
+mod postgres_preconditions;
+mod postgres_wal_readers;
 mod program;
+mod rebuild;
 mod redis;
+mod redis_configuration;
 mod set;

@@ -8,7 +8,7 @@ use super::node::COMMAND_TIMEOUT_SECONDS;
 use super::program::{argv, result, stdout_of};
 use super::set::{Fixture, StatefulSet, eventually};
 
-const MYSQL: Fixture = Fixture {
+pub(crate) const MYSQL: Fixture = Fixture {
     engine: "mysql",
     name: "my",
     image: "mysql:9",
@@ -36,7 +36,7 @@ const MYSQL: Fixture = Fixture {
     stop: "TERM",
 };
 
-const MARIADB: Fixture = Fixture {
+pub(crate) const MARIADB: Fixture = Fixture {
     engine: "mariadb",
     name: "maria",
     image: "mariadb:10.11",
@@ -73,7 +73,11 @@ const MARIADB: Fixture = Fixture {
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Runs statements as root.
-fn try_sql(set: &StatefulSet, ordinal: usize, statements: &str) -> Result<String, String> {
+pub(crate) fn try_sql(
+    set: &StatefulSet,
+    ordinal: usize,
+    statements: &str,
+) -> Result<String, String> {
     let script = "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec $(command -v \
                   mariadb || command -v mysql) -u root -BN";
     let output =
@@ -82,12 +86,12 @@ fn try_sql(set: &StatefulSet, ordinal: usize, statements: &str) -> Result<String
 }
 
 #[track_caller]
-fn sql(set: &StatefulSet, ordinal: usize, statements: &str) -> String {
+pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statements: &str) -> String {
     try_sql(set, ordinal, statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
 }
 
 /// Starts a StatefulSet with a table of three rows.
-fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
+pub(crate) fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
     let set = StatefulSet::start(fixture);
     sql(
         &set,
@@ -402,7 +406,7 @@ fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
 }
 
 #[test]
-fn filters_and_scheduled_events_are_refused() {
+fn filters_are_refused() {
     let mysql =
         "STOP REPLICA; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (bills); START REPLICA";
     let mariadb = "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'bills'; START SLAVE";
@@ -412,16 +416,6 @@ fn filters_and_scheduled_events_are_refused() {
         assert!(
             set.refusal("filters")
                 .ends_with("filters replication: Replicate_Ignore_DB=bills")
-        );
-        sql(
-            &set,
-            0,
-            "SET GLOBAL event_scheduler = ON; CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO \
-             DO 1",
-        );
-        assert!(
-            set.refusal("events")
-                .ends_with("has scheduled events: shop.nightly")
         );
     }
 }

@@ -3,6 +3,7 @@
 set -eu
 mount -t tmpfs node /mnt
 mkdir /mnt/pods /mnt/volumes
+mkdir -m 777 /mnt/shared
 printf '%s\n' "127.0.0.1 localhost" "$@" >/mnt/hosts
 ip link add name pods type bridge
 ip link set pods up

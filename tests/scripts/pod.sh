@@ -11,6 +11,8 @@ hostname "$name"
 nsenter --net="/proc/$node/ns/net" ip link delete "$name" 2>/dev/null || true
 ip link add name eth0 type veth peer name "$name" netns "$node"
 nsenter --net="/proc/$node/ns/net" ip link set "$name" master pods up
+# With a new MAC address, the other pods would reach this one only after their ARP entries expire.
+ip link set eth0 address "$(printf '02:00:00:00:00:%02x' "${address##*.}")"
 ip address add "$address/24" dev eth0
 ip link set lo up
 ip link set eth0 up
@@ -22,6 +24,11 @@ cd "$pod_dir/root"
 mkdir -p ".$path" busybox host
 touch etc/hosts
 mount --bind "$volume" ".$path"
+# Like a real helper pod, this one has no volume that the members share.
+if [ "$name" != helper ]; then
+  mkdir shared
+  mount --bind /mnt/shared shared
+fi
 mount --bind "$busybox" busybox
 mount --bind /mnt/hosts etc/hosts
 mount -t tmpfs -o mode=755 dev dev

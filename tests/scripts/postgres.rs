@@ -358,7 +358,7 @@ fn synchronous_replication_continues_after_a_switchover() {
 
 /// Disconnects a primary, commits three transactions on it, and stops its main process: it no
 /// longer responds.
-fn fail_primary(set: &StatefulSet, ordinal: usize) {
+pub(crate) fn fail_primary(set: &StatefulSet, ordinal: usize) {
     // Otherwise a standby that is delayed by a busy machine is refused as a candidate.
     let behind = "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn IS DISTINCT FROM \
                   pg_current_wal_flush_lsn()";

@@ -10,7 +10,7 @@ use super::set::{StatefulSet, eventually};
 const SLEEP: &str = "SELECT pg_sleep(50)";
 
 /// Starts a client that runs statements and keeps its transaction open.
-fn open_session(set: &StatefulSet, ordinal: usize, statements: &str) -> impl Sized {
+fn open_session(set: &StatefulSet, ordinal: usize, statements: &str) -> impl Sized + use<> {
     let argv = [
         "psql", "-U", "postgres", "-c", "BEGIN", "-c", statements, "-c", SLEEP,
     ]
@@ -34,7 +34,7 @@ fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
     ) != "0"
 }
 
-fn configure(set: &StatefulSet, ordinal: usize, setting: &str) {
+pub(crate) fn configure(set: &StatefulSet, ordinal: usize, setting: &str) {
     sql(
         set,
         ordinal,
@@ -66,20 +66,22 @@ fn a_query_that_blocks_replay_does_not_block_the_promotion() {
                 Ok(())
             }
         });
-        let _report = open_session(&set, to, "SELECT count(*) FROM written");
-        sql(
-            &set,
-            from,
-            &format!("ALTER TABLE written ADD COLUMN added_{to} int"),
-        );
+        let block_replay = |column: &str| {
+            let report = open_session(&set, to, "SELECT count(*) FROM written");
+            sql(
+                &set,
+                from,
+                &format!("ALTER TABLE written ADD {column}_{to} int"),
+            );
+            report
+        };
+        let _early = block_replay("early");
         let promotion = set.plan_switchover(from, to, path);
-        set.run_steps(
-            promotion
-                .before
-                .iter()
-                .chain(&promotion.fence)
-                .chain(&promotion.promote),
-        );
+        set.run_steps(&promotion.before);
+        assert!(!has_session(&set, to), "it ends before the pause");
+
+        let _late = block_replay("late");
+        set.run_steps(promotion.fence.iter().chain(&promotion.promote));
         assert!(!has_session(&set, to));
         set.run_steps(&promotion.after);
         assert_eq!(rows(&set, to), "100");
@@ -130,9 +132,10 @@ fn the_write_pause_includes_the_return_of_the_only_synchronous_standby() {
     assert!(
         promotion
             .summary
+            .clients
             .contains("for a synchronous standby until db-0 has restarted"),
         "{}",
-        promotion.summary
+        promotion.summary.clients
     );
     let blocked = &promotion.after[..promotion.details.steps_until_commits];
     set.run_steps(

@@ -2,15 +2,17 @@
 //! commands and checks. The program runs commands through the API server (`cluster/exec.rs`,
 //! `execute/live.rs`); these tests run them directly.
 
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kubectl_stateful::engine::{
     FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers, Promotion,
     PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails, SwitchoverPath,
+    separate_configurations,
 };
 use kubectl_stateful::model::{
-    Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
+    Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
 };
 use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo};
 
@@ -41,6 +43,50 @@ impl StatefulSet {
         };
         let started: Vec<_> = (0..self.models.len()).flat_map(probes).collect();
         started.into_iter().map(|finish| finish()).collect()
+    }
+
+    /// Reads the state of a member that does not replicate.
+    pub(crate) fn configuration(&self, ordinal: usize) -> Configuration {
+        let model = &self.models[ordinal];
+        let probes =
+            self.engine
+                .probes_with_configuration(&self.workload, model, &model.containers[0].name);
+        let mut outputs: Vec<_> = probes
+            .iter()
+            .map(|probe| self.start_probe(ordinal, probe)())
+            .collect();
+        separate_configurations(
+            &mut outputs,
+            &BuildHasherDefault::<DefaultHasher>::default(),
+        );
+        self.read(&outputs, |answers| {
+            answers.topology.configuration_of(&model.name()).cloned()
+        })
+        .unwrap_or_else(|| panic!("{outputs:?}"))
+    }
+
+    /// The output of the probe that only plans need.
+    pub(crate) fn preconditions(&self, ordinal: usize) -> Result<String, String> {
+        let probe = self
+            .engine
+            .precondition_probe(&self.server(ordinal).container)
+            .unwrap();
+        stdout_of(self.pods[ordinal].run(&probe.argv, ""))
+    }
+
+    /// Runs an operation on a member, and returns its value.
+    pub(crate) fn run_operation(
+        &self,
+        ordinal: usize,
+        name: &str,
+        arguments: &[String],
+        input: &str,
+    ) -> Result<String, String> {
+        let operation = Operation {
+            name: name.to_owned(),
+            arguments: arguments.to_vec(),
+        };
+        run_with_retries(&self.pods[ordinal], &argv(&operation), input)
     }
 
     /// Starts a probe, and returns the function that waits for its output.
@@ -109,7 +155,7 @@ impl StatefulSet {
         })
     }
 
-    fn server(&self, ordinal: usize) -> MemberServer {
+    pub(crate) fn server(&self, ordinal: usize) -> MemberServer {
         let model = &self.models[ordinal];
         let host = Some(self.fixture.host(ordinal));
         MemberServer {
@@ -184,7 +230,7 @@ impl StatefulSet {
     }
 
     /// Plans a switchover once.
-    fn switchover(
+    pub(crate) fn switchover(
         &self,
         from: usize,
         to: usize,
@@ -387,6 +433,7 @@ impl StatefulSet {
                     .map(|_| ())
                     .map_err(|why| format!("{why:?}; {acted:?}"))
             }
+            Effect::Wait { .. } => Ok(()),
             other => panic!("{other} is not a command"),
         }
     }
@@ -459,7 +506,10 @@ impl StatefulSet {
         stdout_of(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
         let outcome = result(
             &argv(&rejoin.operation),
-            helper.run(&argv(&rejoin.operation), ""),
+            // A clone of MySQL starts three servers.
+            helper
+                .spawn(&argv(&rejoin.operation), 4 * COMMAND_TIMEOUT_SECONDS)
+                .finish(""),
         )
         .map_err(|outcome| format!("{outcome:?}"));
         drop(helper);

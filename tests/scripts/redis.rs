@@ -1,14 +1,16 @@
 //! Redis: switchover and failover with and without Sentinel, rejoin of a failed master, removal of
 //! a replica.
 
-use kubectl_stateful::engine::{Promotion, Rejoin, SwitchoverDetails, SwitchoverPath};
+use kubectl_stateful::engine::{
+    Promotion, Rejoin, RepairDetails, RepairRequest, SwitchoverDetails, SwitchoverPath,
+};
 use kubectl_stateful::model::{Outcome, RecipientKind, RecipientTable, Snapshot};
 use kubectl_stateful::plan::{Effect, Undo};
 
 use super::program::{argv, result, stdout_of};
 use super::set::{Fixture, StatefulSet, eventually};
 
-const REDIS: Fixture = Fixture {
+pub(crate) const REDIS: Fixture = Fixture {
     engine: "redis",
     name: "redis",
     image: "redis:7",
@@ -56,14 +58,21 @@ const WITH_SENTINEL: Fixture = Fixture {
 
 /// Runs a command with redis-cli.
 #[track_caller]
-fn redis_cli(set: &StatefulSet, ordinal: usize, command: &str) -> String {
+pub(crate) fn redis_cli(set: &StatefulSet, ordinal: usize, command: &str) -> String {
     set.pods[ordinal].sh(&format!(
         "REDISCLI_AUTH=$REDIS_PASSWORD redis-cli {command}"
     ))
 }
 
+/// Keeps a frozen replica connected, however long the next script takes to start.
+fn keep_connected(set: &StatefulSet) {
+    for ordinal in 0..2 {
+        assert_eq!(redis_cli(set, ordinal, "CONFIG SET repl-timeout 60"), "OK");
+    }
+}
+
 /// Starts a StatefulSet with three keys.
-fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
+pub(crate) fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
     let set = StatefulSet::start(fixture);
     assert_eq!(redis_cli(&set, 0, "MSET a 1 b 2 c 3"), "OK");
     assert_eq!(redis_cli(&set, 0, "WAIT 2 5000"), "2");
@@ -105,6 +114,7 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     let set = start_with_data(&REDIS);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
+    keep_connected(&set);
     set.pods[1].sh("kill -STOP $(cat /server)");
     // A replica that has acknowledged everything would be asked to take over at once, without a
     // timeout.
@@ -180,6 +190,7 @@ fn sentinels_get_no_request_before_the_candidate_has_caught_up() {
 fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
     let set = start_with_data(&WITH_SENTINEL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    keep_connected(&set);
     set.pods[1].sh("kill -STOP $(cat /server)");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
     assert!(matches!(
@@ -196,7 +207,7 @@ fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
         set.unmet(&promotion.promote[0].requires)
             .contains("replica-priority of node-1 is 100")
     );
-    set.apply(&promotion.before[0].effect).unwrap();
+    set.apply(&promotion.before.last().unwrap().effect).unwrap();
     assert_eq!(set.unmet(&promotion.promote[0].requires), "[]");
     assert_eq!(
         redis_cli(&set, 0, "CONFIG SET min-replicas-max-lag 0"),
@@ -325,6 +336,67 @@ fn sentinels_promote_the_candidate_and_forget_a_removed_replica() {
     set.wait_until_all_replicate_from(1);
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
     set.remove_last();
+}
+
+#[test]
+fn sentinels_list_the_old_master_once_although_it_announces_another_host() {
+    let set = start_with_data(&WITH_SENTINEL);
+    assert_eq!(
+        redis_cli(&set, 0, "CONFIG SET replica-announce-ip node-0"),
+        "OK"
+    );
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    for ordinal in 0..3 {
+        let replicas = redis_cli(&set, ordinal, "-p 26379 SENTINEL REPLICAS mymaster");
+        assert!(
+            replicas.contains("node-0:6379") && !replicas.contains("node-0.node"),
+            "{replicas}"
+        );
+    }
+}
+
+fn plan_repair(set: &StatefulSet) -> Promotion<RepairDetails> {
+    let request = RepairRequest {
+        workload: &set.workload,
+        primary: set.server(0),
+        replicas: vec![set.server(1), set.server(2)],
+        fenced: None,
+        has_leftovers: false,
+    };
+    let plan = set.engine.promoter.as_ref().unwrap().repair;
+    set.with_answers(|answers| plan(answers, &request)).unwrap()
+}
+
+/// Makes all sentinels monitor another host, as the refusal of a repair describes it.
+fn monitor(set: &StatefulSet, host: &str) {
+    for command in [
+        "REMOVE mymaster",
+        &format!("MONITOR mymaster {host} 6379 2"),
+        "SET mymaster auth-pass a-password",
+    ] {
+        for ordinal in 0..3 {
+            assert_eq!(
+                redis_cli(set, ordinal, &format!("-p 26379 SENTINEL {command}")),
+                "OK"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_master_that_replicates_from_itself_is_promoted_once_its_sentinels_monitor_it() {
+    let set = start_with_data(&WITH_SENTINEL);
+    assert_eq!(redis_cli(&set, 0, "REPLICAOF node-0.node 6379"), "OK");
+    monitor(&set, "10.0.0.99");
+    let refusal = format!("{:?}", plan_repair(&set).objections);
+    assert!(refusal.contains("SENTINEL MONITOR"), "{refusal}");
+
+    monitor(&set, "node-0.node");
+    let repair = plan_repair(&set);
+    assert!(repair.objections.is_empty(), "{:?}", repair.objections);
+    set.run_steps(repair.promote.iter().chain(&repair.after));
+    set.wait_until_all_replicate_from(0);
+    assert_eq!(redis_cli(&set, 0, "INCR c"), "4");
 }
 
 /// With a quorum of 4, three sentinels do not start a failover themselves.

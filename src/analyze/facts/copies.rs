@@ -85,7 +85,9 @@ pub(crate) fn replica_parts(
                 .as_deref()
                 .or(member.replay_paused.then_some("has replay paused"))
             {
-                _ if is_cascading(member) => CopyState::Unavailable,
+                _ if is_cascading(member) || topology.is_delayed(&member.pod) => {
+                    CopyState::Unavailable
+                }
                 Some(why) => CopyState::Behind(format!("{} {why}", member.pod)),
                 None => lag_state(member, max_lag_bytes),
             },

@@ -175,7 +175,8 @@ pub(crate) fn find_diverged<'a>(topology: &'a Topology) -> Vec<(&'a Member, Dive
             });
         }
         let (own, other) = member.timeline.zip(leader.timeline)?;
-        let has_diverged = own > other || (own < other && is_disconnected(member));
+        let is_left_behind = own < other && is_disconnected(member) && !member.awaits_delay;
+        let has_diverged = own > other || is_left_behind;
         has_diverged.then_some(Divergence::Timeline {
             own,
             primary: &leader.pod,

@@ -4,7 +4,7 @@
 //! [`Safe::Unknown`].
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
-use super::leadership::{Leadership, ReplicationState};
+use super::leadership::{Leadership, ReplicationState, is_receiving};
 use super::reach::{self, NodeAccess};
 use super::{PodState, Rollout, Safe, revisions, role_reset};
 use crate::model::ObjectionKind::{Permanent, Unknowable};
@@ -229,9 +229,7 @@ impl SafetyCheck<'_, '_> {
 
     fn check_data(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if ordinal.pod.is_some() && self.data_without_pvc {
-            found.push(
-                Rule::Ephemeral.permanent("its data is not on a PVC and is deleted with the pod"),
-            );
+            found.extend(self.check_ephemeral(ordinal));
         }
         if self.topology.has_unrelated_members(self.context.workload) {
             found.push(Rule::Clusters.permanent("the members report different cluster IDs"));
@@ -249,6 +247,30 @@ impl SafetyCheck<'_, '_> {
                 Rule::History.permanent(format!("it {how}: it may have unreplicated transactions")),
             );
         }
+    }
+
+    /// Data outside of PVCs ends with its pod. The database loses nothing if that is the copy of a
+    /// replica which resyncs.
+    fn check_ephemeral(&self, ordinal: &OrdinalContext<'_>) -> Option<Objection> {
+        let reason = "its data is not on a PVC and is deleted with the pod";
+        let resyncs =
+            engines::by_name(self.engine).is_some_and(|engine| engine.copies.resync_empty_replica);
+        let member = self.member(ordinal);
+        let role = member.and_then(|member| member.role.value());
+        let may_be_replica = matches!(role, Some(Role::Replica) | None);
+        if !resyncs || !may_be_replica || !ordinal.is_ready() || self.topology.is_peer_cluster() {
+            return Some(Rule::Ephemeral.permanent(reason));
+        }
+
+        let has_primary = matches!(
+            self.replication.leadership,
+            Leadership::One(_) | Leadership::External
+        );
+        if has_primary && member.is_some_and(is_receiving) {
+            return None;
+        }
+        // Until it is connected again, it may have the only copy.
+        Some(Rule::Ephemeral.transient(reason))
     }
 
     /// Whether the remaining members suffice: for every part of the data and every quorum.

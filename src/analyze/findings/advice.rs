@@ -593,18 +593,12 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             .map(|member| &member.pod)
     }
 
-    /// Whether a replica could replace a failed primary. If one still receives changes, a primary
-    /// is probably running.
+    /// Whether a replica could replace a failed primary.
     fn needs_failover(&self) -> bool {
-        let members = &self.topology.members;
         engines::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
             && !self.topology.has_lost_majority
             && !self.are_roles_known()
-            && members.iter().all(|member| member.obstacle.is_none())
-            && members
-                .iter()
-                .any(|member| member.role == Known::Value(Role::Replica))
-            && !members.iter().any(is_receiving)
+            && self.topology.suggests_failover()
     }
 
     /// Whether every ordinal has a member that reports its role.
@@ -716,6 +710,10 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 .filter(|ordinal| self.takes_part_in_replication(ordinal))?
                 .name
                 .to_string(),
+            "rejecting" => {
+                let member = self.topology.member(&self.ordinal?.name)?;
+                member.rejects_login.then(|| member.pod.to_string())?
+            }
             "corrected" => self
                 .ordinal
                 .filter(|ordinal| revisions::is_left_behind(set, ordinal))?
@@ -824,8 +822,8 @@ mod tests {
     use super::*;
 
     const WORDS: &str = "name ns set database pod logs crashed pvc pv node pinned unpinned replica \
-                         primary older alive corrected held original waited patience memory \
-                         unresolved linked most id";
+                         primary older alive rejecting corrected held original waited patience \
+                         memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.
     fn templates(choice: &Choice) -> Vec<&str> {

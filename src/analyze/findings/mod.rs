@@ -8,7 +8,9 @@ use super::facts::context::{DatabaseContext, SetContext};
 use super::facts::leadership::ReplicationState;
 use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
-use database::{empty_primary, poolers, replication, responses, scaled_away, writes};
+use database::{
+    configuration, connections, empty_primary, poolers, replication, responses, scaled_away, writes,
+};
 use storage::{attachments, claims, locations, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
@@ -63,6 +65,8 @@ pub(super) fn find<'a>(
     responses::find_unqueried(database, recognised, topology, &mut findings);
     empty_primary::find(database, context, engine, topology, &mut findings);
     writes::find(database, context, engine, topology, &mut findings);
+    configuration::find(context, topology, &mut findings);
+    connections::find(context, topology, &mut findings);
     poolers::find(database, context, topology, &mut findings);
     runs::find(database, context, topology, &mut findings);
     responses::find_idle(context, topology, &mut findings);

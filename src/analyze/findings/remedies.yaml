@@ -181,6 +181,15 @@
 - codes: [archiving-fails]
   options:
     - repair the target or the credentials of `archive_command`; do not delete WAL files
+- codes: [archive-backlog]
+  options:
+    - check that `archive_command` is set, and that its target is fast enough; do not delete WAL files
+- codes: [archive-gap]
+  options:
+    - take a base backup, then run `ALTER DATABASE postgres RESET kubectl_stateful.archive_gap` on the primary
+- codes: [connections-exhausted]
+  options:
+    - find the clients that keep connections open; add a pooler, or raise the limit
 - codes: [replay-paused, replay-delayed]
   options:
     - "unless this is intended, resume replay or remove the delay (PostgreSQL: `SELECT pg_wal_replay_resume()`)"
@@ -196,6 +205,12 @@
 - codes: [replica-writable]
   options:
     - set `super_read_only` (MariaDB `read_only`) to ON, also in its configuration
+- codes: [configuration-differs]
+  options:
+    - set the same values on all members
+- codes: [configuration-pending]
+  options:
+    - reload or restart the server if the changes are intended, and otherwise revert them
 - codes: [server-id-shared]
   options:
     - give each member its own `server_id`
@@ -360,6 +375,9 @@
 - codes: [credentials-missing]
   options:
     - give the container the password in one of the variables that the page of its engine lists (docs/engines)
+- codes: [setting-missing]
+  options:
+    - add that setting to the pod template, with the value that the server uses
 - codes: [failover-forbidden]
   options:
     - ask an administrator for the role kubectl-stateful-operate-volumes of contrib/rbac.yaml

@@ -288,6 +288,7 @@
   common: true
   options:
     - put the old password into the Secret, or set the new one in the database
+    - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
     - or, only if the old data is not needed, reinstall with a new PVC
 - texts: *passwords
   when: [new-volume, restarted]
@@ -304,6 +305,12 @@
   common: true
   options:
     - put the previous password into the Secret, or set the new one in the database
+    - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
+- codes: [probe-failed]
+  engines: [mysql, mariadb]
+  texts: [error 2002, error 2003]
+  options:
+    - "{alive} takes part in replication; if it has another socket or port, set MYSQL_UNIX_PORT or MYSQL_TCP_PORT in its container"
 - texts: &expired [certificate has expired, certificate expired, certificateexpiredexception, certificate_expired]
   when: [others-serve]
   cause: cannot connect because a certificate has expired

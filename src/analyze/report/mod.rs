@@ -99,6 +99,7 @@ impl Report {
                     Code::NotRead
                         | Code::ProbeFailed
                         | Code::CredentialsMissing
+                        | Code::SettingMissing
                         | Code::UnfinishedRun
                 )
         };
@@ -249,7 +250,10 @@ impl MergedFinding {
         self.severity != Severity::Note
             || matches!(
                 self.code,
-                Code::UnfinishedRun | Code::CredentialsMissing | Code::FailoverForbidden
+                Code::UnfinishedRun
+                    | Code::CredentialsMissing
+                    | Code::SettingMissing
+                    | Code::FailoverForbidden
             )
     }
 

@@ -73,11 +73,31 @@ enum ExecError {
     Lost(String),
 }
 
-impl ExecError {
-    fn into_answer(self) -> Result<Answer, Obstacle> {
-        match self {
-            Self::Forbidden => Err(Obstacle::Forbidden),
-            Self::Refused(why) | Self::NotStarted(why) | Self::Lost(why) => Ok(Answer::Failed(why)),
+/// The standard output that a probe has printed so far.
+#[derive(Default)]
+struct Received(String);
+
+impl Received {
+    fn push(&mut self, line: &str) {
+        self.0.push_str(line);
+        self.0.push('\n');
+    }
+
+    /// The answer of a probe that has no exit code. A slow query of the configuration must not make
+    /// the role of a member unknown.
+    fn into_answer(self, error: ExecError) -> Result<Answer, Obstacle> {
+        if let Some((complete, _)) = self.0.split_once(Script::OPTIONAL_PART) {
+            return Ok(Answer::Ended {
+                exit_code: 0,
+                stdout: [complete, Script::OPTIONAL_PART, Script::CUT_OFF].concat(),
+                stderr: String::new(),
+            });
+        }
+        match error {
+            ExecError::Forbidden => Err(Obstacle::Forbidden),
+            ExecError::Refused(why) | ExecError::NotStarted(why) | ExecError::Lost(why) => {
+                Ok(Answer::Failed(why))
+            }
         }
     }
 }
@@ -177,16 +197,15 @@ impl Cluster {
     ) -> Result<Answer, Obstacle> {
         let _pending = self.pending.register(pod.to_string());
         let command = ExecRequest::probe(namespace, pod, probe);
+        let mut received = Received::default();
         let run = async {
             let running = self.start(&command, Some(timeout), false).await?;
             running
-                .wait_with_output(async { Input::KeepOpen(b"") }, |_| ())
+                .wait_with_output(async { Input::KeepOpen(b"") }, |line| received.push(line))
                 .await
         };
-        command
-            .within(timeout, run)
-            .await
-            .or_else(ExecError::into_answer)
+        let result = command.within(timeout, run).await;
+        result.or_else(|error| received.into_answer(error))
     }
 
     /// Runs a command with `text` on its standard input, which stays open, and returns its output,
@@ -541,7 +560,7 @@ async fn read_lines(
     {
         let decoded = String::from_utf8_lossy(&line);
         text.push_str(&decoded);
-        if is_last(decoded.trim_end()) {
+        if is_last(decoded.trim_end_matches('\n')) {
             break;
         }
         line.clear();

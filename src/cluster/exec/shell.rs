@@ -12,7 +12,7 @@ use futures_util::future::{LocalBoxFuture, try_join};
 use kube::api::AttachedProcess;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{ExecError, ExecRequest, exit_code, read_lines, seconds_in_container};
+use super::{ExecError, ExecRequest, Received, exit_code, read_lines, seconds_in_container};
 use crate::cluster::{Cluster, Stopwatch};
 use crate::model::{Answer, Obstacle, Pod, Probe, Script, Uid};
 
@@ -63,13 +63,21 @@ struct Shell {
 impl Shell {
     /// Sends a request. Returns the answer of the probe and this shell, or only the shell's own
     /// answer if it has ended.
-    async fn request(mut self, request: &str) -> Result<(Answer, Option<Self>), ExecError> {
+    async fn request(
+        mut self,
+        request: &str,
+        received: &mut Received,
+    ) -> Result<(Answer, Option<Self>), ExecError> {
         let is_last = |line: &str| line.contains(&self.delimiter);
+        let receive = |line: &str| {
+            received.push(line);
+            is_last(line)
+        };
         let (mut exited, mut is_sent) = (None, false);
         let (stdout, stderr) = {
             let mut write = pin!(self.stdin.write_all(request.as_bytes()));
             let mut output = pin!(try_join(
-                read_lines(&mut self.stdout, is_last),
+                read_lines(&mut self.stdout, receive),
                 read_lines(&mut self.stderr, is_last)
             ));
             // If the connection is lost, no stream ends, and only the exit code has the reason.
@@ -125,30 +133,33 @@ impl Cluster {
         };
         let _pending = self.pending.register(pod.meta.name.clone());
         let command = ExecRequest::probe(&pod.meta.namespace, &pod.name(), probe);
+        let mut received = Received::default();
         let run = async {
             // A shell ends with its container, which may run again by now.
             if let Some(shell) = self.idle_shells.take(&pod.meta.uid, probe)
                 && let Ok((answer, Some(shell))) = shell
-                    .request(&format!("{}\n", seconds_in_container(timeout)))
+                    .request(
+                        &format!("{}\n", seconds_in_container(timeout)),
+                        &mut received,
+                    )
                     .await
             {
                 self.idle_shells.keep(shell);
                 return Ok(answer);
             }
+            received = Received::default();
             let (answer, shell) = self
                 .start_shell(pod, probe, timeout)
                 .await?
-                .request(&script.input(false))
+                .request(&script.input(false), &mut received)
                 .await?;
             if let Some(shell) = shell {
                 self.idle_shells.keep(shell);
             }
             Ok(answer)
         };
-        command
-            .within(timeout, run)
-            .await
-            .or_else(ExecError::into_answer)
+        let result = command.within(timeout, run).await;
+        result.or_else(|error| received.into_answer(error))
     }
 
     async fn start_shell(

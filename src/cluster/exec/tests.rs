@@ -283,3 +283,41 @@ async fn a_shell_is_used_again_unless_it_has_ended_or_hung_or_its_pod_was_replac
         from(4, 0)
     );
 }
+
+#[tokio::test]
+async fn an_answer_counts_if_only_its_optional_part_hangs() {
+    let complete = format!("role\tprimary\t\n{}", Script::OPTIONAL_PART);
+    for is_repeated in [false, true] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let cluster = cluster_at(listener.local_addr().unwrap());
+        let printed = format!("{complete}setting\tsecret\n");
+        tokio::spawn(async move {
+            let (mut socket, _) = accept(listener.accept().await.unwrap().0).await;
+            print(&mut socket, STDOUT, &printed).await;
+            read_until(&mut socket, "never").await;
+        });
+
+        let probe = Probe {
+            id: "state",
+            container: "main".into(),
+            argv: Script::argv("true", &[]),
+        };
+        let mut pod = crate::model::Pod::default();
+        pod.meta.namespace = "shop".into();
+        pod.meta.name = "db-0".into();
+        let timeout = Duration::from_secs(2);
+        let answer = if is_repeated {
+            cluster.exec_repeatedly(&pod, &probe, timeout).await
+        } else {
+            cluster
+                .probe(&pod.meta.namespace, &pod.name(), &probe, timeout)
+                .await
+        };
+        let expected = Answer::Ended {
+            exit_code: 0,
+            stdout: complete.clone() + Script::CUT_OFF,
+            stderr: String::new(),
+        };
+        assert_eq!(answer.unwrap(), expected);
+    }
+}

@@ -36,7 +36,7 @@ use crate::execute::{
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun, StoredRuns};
 use crate::model::{Accepted, Namespace, Objection, Overrides};
-use crate::phrase::text;
+use crate::phrase::{Text, text};
 use crate::plan::{
     Approved, Confirmation, Consent, Event, Origin, Plan, RequiredReads, Run, RunId, Step, Timeout,
     WorkloadRef,
@@ -44,6 +44,9 @@ use crate::plan::{
 use crate::ui::Written;
 use crate::view::{AddFlags, Screen, json, plan};
 use crate::{phrase, planner};
+
+/// The most reasons in one sentence. A forged journal can cause any number of them.
+const MAX_REASONS: usize = 5;
 
 /// The hint for a missing permission.
 pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";
@@ -239,6 +242,7 @@ impl Change<'_> {
         };
         plan.interim_notes
             .extend(self.supersedes.map(supersede::note));
+        plan.summary.withdraw_promise(&plan.accepted);
         self.require_lasting_token(&plan)?;
         let plan = planner::require_verified_engine(plan, self.unverified)
             .map_err(|refusal| self.refusal_failure(&refusal))?;
@@ -562,6 +566,24 @@ impl Change<'_> {
             Err(not_confirmed())
         }
     }
+
+    /// Asks again if a switchover of a sequence has other caveats than the `shown` ones. Its
+    /// candidate may have been chosen only now.
+    pub(super) fn confirm_new_caveats(&self, plan: &Plan, shown: &[String]) -> Result<(), Failure> {
+        let mut added = plan.caveats.clone();
+        added.retain(|caveat| !shown.contains(caveat));
+        if added.is_empty() || plan.goal.new_primary().is_none() {
+            return Ok(());
+        }
+        for caveat in added {
+            self.context.ui.warn(&format!("{}: {caveat}", plan.goal));
+        }
+        self.ask(
+            "run this switchover",
+            &self.place([&plan.workload.namespace]),
+        )?;
+        Ok(())
+    }
 }
 
 /// The failure for every answer that is not a yes.
@@ -585,25 +607,39 @@ fn unexpected(error: impl std::fmt::Display) -> Failure {
     Failure::from(io::Error::other(error.to_string()))
 }
 
-/// Returns the objections that are overridden, for a plan to list. Fails with the first objection
-/// that is not overridden; its hint states when an override is safe.
+/// Returns the objections that are overridden, for a plan to list. Fails with all others; their
+/// hints state when an override is safe.
 pub(super) fn accept(
     overrides: &Overrides,
     objections: impl IntoIterator<Item = Objection>,
 ) -> Result<Vec<Accepted>, Failure> {
-    overrides.accept(objections).map_err(|mut remaining| {
-        let objection = remaining.swap_remove(0);
-        let reason = objection.full_reason();
-        let Objection { rule, fix, .. } = objection;
-        let force = rule
-            .allow()
-            .map(|word| text!("override with --allow {word}"));
-        let failure = Failure::refused(reason);
-        match (fix, force) {
-            (Some(condition), Some(force)) => failure.hint(text!("{}, {}", condition, force)),
-            (Some(condition), None) => failure.hint(condition),
-            (None, Some(force)) => failure.hint(force),
-            (None, None) => failure,
+    overrides.accept(objections).map_err(|remaining| {
+        let mut reasons: Vec<Text> = remaining
+            .iter()
+            .take(MAX_REASONS)
+            .map(Objection::full_reason)
+            .collect();
+        if remaining.len() > MAX_REASONS {
+            reasons.push(format!("and {} more", remaining.len() - MAX_REASONS).into());
         }
+        let mut failure = Failure::refused(Text::join(&reasons, "; "));
+        if Objection::is_dead_end(&remaining) {
+            return failure;
+        }
+
+        for objection in remaining {
+            let hint = match (objection.fix, objection.rule.allow()) {
+                (Some(condition), Some(word)) => {
+                    text!("{}, override with --allow {word}", condition)
+                }
+                (Some(condition), None) => condition,
+                (None, Some(word)) => text!("override with --allow {word}"),
+                (None, None) => continue,
+            };
+            if !failure.hints.contains(&hint) {
+                failure.hints.push(hint);
+            }
+        }
+        failure
     })
 }

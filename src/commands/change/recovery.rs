@@ -810,6 +810,15 @@ impl Change<'_> {
             }
         });
         let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
+        let last_checks = run.plan.steps().next_back().map(|step| &step.ensures);
+        if last_checks.is_some_and(|checks| RequiredReads::of(checks).configuration) {
+            let text = text!(
+                "{} is done, but the configuration is not confirmed: {}",
+                run.plan.goal,
+                message
+            );
+            return Err(Failure::new(kind, text).hint(text!("{} shows the differences", status)));
+        }
         let failure = Failure::new(
             kind,
             text!(

@@ -20,7 +20,7 @@ use crate::phrase::{self, Text, kubectl, text};
 use crate::plan::{Consent, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
 use crate::view;
-use crate::view::restart::{Consequences, Outline};
+use crate::view::restart::Outline;
 
 /// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -55,7 +55,13 @@ impl Rolling<'_> {
     ) -> Result<(), Failure> {
         let change = self.change;
         let ui = &self.change.context.ui;
-        let schedule = self.schedule(&snapshot)?.map_err(|refusal| {
+        let schedule = self.schedule(&snapshot)?.map_err(|mut refusal| {
+            // An expansion may restart no member.
+            if self.restart.rolling.kind != RestartKind::Expansion
+                && let Ok(situation) = self.input.situation(&snapshot, self.criteria)
+            {
+                refusal = refusal.with_untested_engine(&situation, change.unverified);
+            }
             ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
             change.refusal_failure(&refusal)
         })?;
@@ -92,10 +98,12 @@ impl Rolling<'_> {
             .kind
             .is_rollout()
             .then(|| text!("{} shows the state of the rollout", rollout));
+        let caveats = outline.caveats();
         let mut runs = Confirmed {
             rolling: self.with_overrides(Overrides::Shown(outline.accepted)),
             given: self.restart.overrides,
             shown: schedule.actions,
+            caveats,
             consent,
             // Without a prompt or a wait, the snapshot is still current.
             is_current: matches!(consent, Consent::Flag) && snapshots.is_none(),
@@ -283,22 +291,26 @@ impl Rolling<'_> {
             .iter()
             .flat_map(|action| &action.plan)
             .flat_map(|plan| &plan.accepted);
+        let accepted: Vec<_> = accepted
+            .iter()
+            .chain(accepted_by_plans)
+            .unique()
+            .cloned()
+            .collect();
+        for plan in shown.iter_mut().flat_map(|action| &mut action.plan) {
+            plan.summary.withdraw_promise(&accepted);
+        }
+
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let plans = shown.iter().flat_map(|action| &action.plan);
+        let cost = planner::cost_of_actions(&situation, kind, actions, plans);
         Ok(Outline {
             headline,
             findings,
-            accepted: accepted
-                .iter()
-                .chain(accepted_by_plans)
-                .unique()
-                .cloned()
-                .collect(),
+            accepted,
             actions: shown,
             notes: self.notes(snapshot, actions, members)?,
-            consequences: consequences(
-                &self.input.situation(snapshot, self.criteria)?,
-                kind,
-                actions,
-            ),
+            cost,
         })
     }
 
@@ -322,6 +334,11 @@ impl Rolling<'_> {
                 .iter()
                 .find_map(|action| redundancy_note(&situation, action)),
         );
+        for action in actions {
+            if let Action::Restart { pod, .. } = action {
+                notes.extend(situation.stop_notes(pod));
+            }
+        }
         if members > 1 {
             notes.push(text!(
                 "{order}one member is down at a time, and is in sync before the next"
@@ -340,6 +357,9 @@ impl Rolling<'_> {
         }
         if kind == RestartKind::Canary {
             notes.push("other pods keep their revision until the next `rollout`".into());
+            if actions.contains(&Action::Hold) {
+                notes.extend(planner::rollout_hold_note(&situation));
+            }
         }
         notes.extend(self.storage_notes(snapshot)?);
         Ok(notes)
@@ -424,62 +444,6 @@ fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<Text> {
     planner::redundancy_note(situation, pod)
 }
 
-/// What clients notice if the member that accepts their writes restarts.
-fn outage_note(situation: &Situation<'_>, action: &Action) -> Option<String> {
-    let Action::Restart { pod, as_primary } = action else {
-        return None;
-    };
-    if !as_primary && !situation.is_alone() {
-        return None;
-    }
-    let note = planner::outage_note(situation, pod);
-    Some(note.unwrap_or_else(|| format!("writes fail while {pod} restarts")))
-}
-
-fn consequences(
-    situation: &Situation<'_>,
-    kind: RestartKind,
-    actions: &[Action],
-) -> Option<Consequences> {
-    let restarts = actions
-        .iter()
-        .any(|action| matches!(action, Action::Restart { .. }));
-    let switches = actions
-        .iter()
-        .any(|action| matches!(action, Action::Switchover { .. }));
-    let (data, irreversible) = match kind {
-        _ if actions.contains(&Action::Expand) => {
-            ("stays on its volumes", "volumes cannot shrink again")
-        }
-        _ if !restarts => return None,
-        RestartKind::Migration => (
-            "is copied while its member runs; no volume is deleted",
-            "after a restart; only another migration goes back",
-        ),
-        RestartKind::Rollout | RestartKind::Canary => (
-            "every PVC is kept",
-            "of a restart; --to-revision restores the template, not the data",
-        ),
-        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => {
-            ("every PVC is kept", "of a restart")
-        }
-    };
-
-    let usual = match (switches, restarts) {
-        (true, _) => "must reconnect; writes pause during a switchover",
-        (false, true) => "must reconnect when their member restarts",
-        (false, false) => "stay connected: this plan restarts no pod",
-    };
-    let outage = actions
-        .iter()
-        .find_map(|action| outage_note(situation, action));
-    Some(Consequences {
-        data,
-        clients: outage.unwrap_or_else(|| usual.to_owned()),
-        irreversible,
-    })
-}
-
 /// The actions of a rolling restart that the user has confirmed, and that have not run yet.
 struct Confirmed<'a> {
     /// With the overrides that were shown.
@@ -487,6 +451,8 @@ struct Confirmed<'a> {
     /// The words of `--allow`, for a second outline.
     given: Overrides,
     shown: Vec<Action>,
+    /// The caveats of the confirmed outline.
+    caveats: Vec<String>,
     consent: Consent,
     /// The run of `--snapshot`.
     snapshots: Option<Plan>,
@@ -522,6 +488,7 @@ impl Confirmed<'_> {
             .outline(&self.snapshot, &schedule, Vec::new())
             .await?;
         rolling.confirm(&mut outline, journals).await?;
+        self.caveats = outline.caveats();
         self.rolling.restart.overrides = Overrides::Shown(outline.accepted);
         self.shown = schedule.actions;
         Ok(true)
@@ -612,6 +579,7 @@ impl Runs for Confirmed<'_> {
                 change.context.ui.status(note);
             }
         }
+        change.confirm_new_caveats(&plan, &self.caveats)?;
         self.has_expanded = action == Action::Expand;
         Ok(Next::Run(Box::new(plan.approve(self.consent))))
     }

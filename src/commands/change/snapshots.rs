@@ -7,7 +7,7 @@ use crate::execute::effects::volume_snapshots;
 use crate::failure::Failure;
 use crate::model::HELPER_LABEL;
 use crate::phrase::{CommandLine, kubectl, text};
-use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Timeout, Undo};
+use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Summary, Timeout, Undo};
 
 /// The first snapshot of a cloud disk copies all its data.
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
@@ -19,7 +19,7 @@ impl Change<'_> {
         if let Some(snapshots) = self.snapshots(&plan, plan.id.clone()).await? {
             plan.phases.splice(..0, snapshots.phases);
             plan.notes.extend(snapshots.notes);
-            plan.interim_notes.push(snapshots.summary.into());
+            plan.interim_notes.push(snapshots.summary.data.into());
             plan.interim_notes.extend(snapshots.interim_notes);
         }
         Ok(plan)
@@ -123,8 +123,9 @@ impl Change<'_> {
             ),
         ];
         let notes = vec![text!("the snapshots are kept until {}", select("delete"))];
-        let summary =
-            "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
+        let summary = Summary::of_data(
+            "each snapshot is crash-consistent, but they are not from the same instant",
+        );
         Ok(Some(
             Plan {
                 summary,

@@ -10,7 +10,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{Objection, PodName, Snapshot};
 use crate::phrase::{kubectl, text};
-use crate::plan::{Plan, StorageChange, WorkloadRef};
+use crate::plan::{Plan, StorageChange, Summary, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal};
 
 impl Rolling<'_> {
@@ -94,7 +94,7 @@ impl Rolling<'_> {
         };
         // The outline shows the summary and the notes once for all members.
         Ok(Plan {
-            summary: String::new(),
+            summary: Summary::default(),
             notes: Vec::new(),
             ..plan
         })

@@ -39,6 +39,7 @@ impl Member<'_> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let now = (self.change.context.now)();
         let mut plan = planner::migrate(&situation, self.pod, self.request, run_id(now), now)
+            .map_err(|refusal| refusal.with_untested_engine(&situation, self.change.unverified))
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
         if let Some((_, relocation)) = plan.stage(Stage::Copy) {
             ensure_movers_installed(relocation)?;

@@ -384,6 +384,8 @@ impl<'a> StatusView<'a> {
             names: self.names.clone(),
             labels: self.args.selector.clone(),
             probe: self.args.probes.probing(skip_reason),
+            configuration: true,
+            preconditions: false,
             usage: self.reads_details() && !self.args.no_usage,
             attachments: false,
             container: self.args.probes.engine.container.clone(),

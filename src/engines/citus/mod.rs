@@ -169,6 +169,7 @@ pub(super) const ENGINE: Engine = Engine {
         measure_data_loss: postgres::measure_data_loss,
         ..Promoter::new(promotion::METHODS, 5432)
     }),
+    precondition_probe: postgres::ENGINE.precondition_probe,
     role_probes: &[postgres::PROBE_ID, ID],
     console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
@@ -177,6 +178,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Copies::USUAL
     },
     fixed_settings: postgres::ENGINE.fixed_settings,
+    configurator: postgres::ENGINE.configurator,
     restart: postgres::ENGINE.restart,
     addition: AdditionMethod::by_template_or("SELECT citus_add_node(HOST, PORT)"),
     peer_ports: &[5432],

@@ -86,7 +86,7 @@ pub(super) fn transfer(
         Rule::NoReplica.permanent("only a follower with a vote can become the leader")
     })?;
     Ok(Transfer {
-        summary: "no data loss; writes pause for less than a second",
+        clients: "writes pause for less than a second",
         notes: Vec::new(),
         before: Vec::new(),
         effect,

@@ -107,8 +107,7 @@ pub(super) fn transfer(
     });
     let arguments = [&[if holds { "hold" } else { "release" }], &hosts[..]].concat();
     Ok(Transfer {
-        summary: "no data loss; writes pause for about a second, and drivers with retryable writes \
-                  see no error",
+        clients: "writes pause for about a second, and drivers with retryable writes see no error",
         notes: preferred.into_iter().chain(held).map(Text::from).collect(),
         before: vec![Step::idempotent(freeze, undo, Timeout::seconds(45))],
         effect: from.command(

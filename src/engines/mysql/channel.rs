@@ -13,6 +13,8 @@ pub(super) struct Channel {
     pub(super) name: Option<String>,
     /// The host of the source.
     pub(super) host: String,
+    /// The account with which it logs in there.
+    pub(super) user: String,
     /// The source's `server_uuid`, known after the first connection; MySQL only.
     pub(super) source_uuid: Option<String>,
     /// The source's `server_id`, known after the first connection.
@@ -27,6 +29,8 @@ pub(super) struct Channel {
     pub(super) applier_error: Option<String>,
     /// Applied up to this file and position of the source's binary log.
     pub(super) applied: Option<(String, u64)>,
+    /// Received up to this file and position of the source's binary log.
+    pub(super) received_position: Option<(String, u64)>,
     /// Whether the applier has nothing left to apply.
     pub(super) is_idle: bool,
     /// `Seconds_Behind_Source`: lag behind the received transactions, not behind the source.
@@ -80,6 +84,9 @@ impl Channel {
                 host: cell(row, &["Source_Host", "Master_Host"])
                     .unwrap_or_default()
                     .to_owned(),
+                user: cell(row, &["Source_User", "Master_User"])
+                    .unwrap_or_default()
+                    .to_owned(),
                 source_uuid: cell(row, &["Source_UUID", "Master_UUID"]).map(str::to_owned),
                 source_id: number(&["Source_Server_Id", "Master_Server_Id"])
                     .and_then(|id| u32::try_from(id).ok())
@@ -89,6 +96,9 @@ impl Channel {
                 receiver_error: error("Last_IO_Errno", "Last_IO_Error"),
                 applier_error: error("Last_SQL_Errno", "Last_SQL_Error"),
                 applied: file.zip(number(&["Exec_Source_Log_Pos", "Exec_Master_Log_Pos"])),
+                received_position: cell(row, &["Source_Log_File", "Master_Log_File"])
+                    .map(str::to_owned)
+                    .zip(number(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
                 is_idle: cell(
                     row,
                     &["Replica_SQL_Running_State", "Slave_SQL_Running_State"],
@@ -111,6 +121,16 @@ impl Channel {
     /// Whether the receiver thread is connected to the source.
     pub(super) fn is_receiving(&self) -> bool {
         self.receiver_state == "Yes"
+    }
+
+    /// Whether the receiver thread is connected, or tries to connect.
+    pub(super) fn has_receiver(&self) -> bool {
+        self.receiver_state != "No"
+    }
+
+    /// Whether it has received transactions that wait for its configured delay.
+    pub(super) fn has_delayed_transactions(&self) -> bool {
+        self.delay_seconds > 0 && !self.is_idle
     }
 
     /// Whether the applier thread is running.

@@ -7,13 +7,80 @@ password=$(env_or_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_MASTER_
 # The Percona Operator for MySQL mounts a file.
 if [ -z "$password" ] && [ -r /etc/mysql/mysql-users-secret/root ]; then password=$(cat /etc/mysql/mysql-users-secret/root); fi
 if [ -n "$password" ]; then export MYSQL_PWD="$password"; fi
-server_host=localhost
-run_client() { "$client" --connect-timeout=2 --batch -h "$server_host" -u "${user:-root}" "$@"; }
+server_host=localhost client_options=
+# shellcheck disable=SC2086 # several words
+run_client() { "$client" --connect-timeout=2 --batch -h "$server_host" -u "${user:-root}" $client_options "$@"; }
 # The MySQL Operator sets this variable, and has a user that logs in over the socket without a password.
 if [ -z "$user$password" ] && [ -n "${MYSQL_UNIX_PORT-}" ]; then
   user=localroot
   run_client -e 'SELECT 1' >/dev/null 2>&1 </dev/null || user=
 fi
+# Sets $process to the directory of the server in /proc, and $cmdline to its command, one word on each line.
+find_server() {
+  for process in /proc/[0-9]*; do
+    cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
+    case "${cmdline%%
+*}" in mariadbd | */mariadbd | mysqld | */mysqld) return 0 ;; esac
+  done
+  return 1
+}
+# Reads the socket, the port and the certificate from the option files and the arguments of the running server.
+read_server_options() {
+  server_socket='' server_port='' certificate='' option_files='' last_word=''
+  find_server || return 0
+  for word in $cmdline; do
+    case $word in --no-defaults | --defaults-*=*) option_files="$option_files $word" ;; esac
+  done
+  # The process chooses its name, so the program is taken from the image.
+  program=$(command -v mariadbd || command -v mysqld) || program=true
+  # shellcheck disable=SC2086 # several words
+  for word in $("$program" $option_files --print-defaults 2>/dev/null) $cmdline; do
+    case $last_word in --socket | --port) word=$last_word=$word ;; -P) word=--port=$word ;; esac
+    last_word=$word
+    case $word in
+      --socket=*) server_socket=${word#*=} ;;
+      --port=*) server_port=${word#*=} ;;
+      --ssl[-_]cert=/* | --ssl[-_]key=/*) if [ -r "${word#*=}" ]; then certificate="$certificate $word"; fi ;;
+    esac
+  done
+}
+try_login() { reply=$(run_client --skip-column-names -e "$1" 2>&1 </dev/null); }
+# Finds the options with which `run_client` logs in, and runs the statements $1. $reply has their output, or the error.
+# https://dev.mysql.com/doc/mysql-errors/8.0/en/client-error-reference.html
+log_in() {
+  if try_login "$1"; then return 0; fi
+  read_server_options
+  # No server listens at the default of the client.
+  case $reply in *'ERROR 200'[23]' '*)
+    if [ -S "$server_socket" ]; then
+      client_options="--protocol=socket --socket=$server_socket"
+    else
+      server_host=127.0.0.1 client_options=${server_port:+--port=$server_port}
+    fi
+    if try_login "$1"; then return 0; fi ;;
+  esac
+  case $reply in *'ERROR 1045 '* | *'ERROR 1698 '* | *'ERROR 2026 '* | *'ERROR 3159 '*) ;; *) return 1 ;; esac
+  refusal=$reply plain_options=$client_options
+
+  # An option file of the client may name another administrator.
+  # shellcheck disable=SC2086 # several words
+  if configured_user=$("$client" --connect-timeout=2 -BN -h "$server_host" $client_options \
+    -e "SELECT SUBSTRING_INDEX(USER(), '@', 1) FROM mysql.user LIMIT 1" 2>/dev/null </dev/null); then
+    user=$configured_user
+    if try_login "$1"; then return 0; fi
+  fi
+
+  # The account may require TLS. The connection stays in the pod, whose certificate need not be valid for localhost.
+  case $("$client" --version 2>/dev/null) in
+    *MariaDB*) client_options="$client_options --ssl --skip-ssl-verify-server-cert" ;;
+    *) client_options="$client_options --ssl-mode=REQUIRED" ;;
+  esac
+  if try_login "$1"; then return 0; fi
+  client_options=$client_options$certificate
+  if [ -n "$certificate" ] && try_login "$1"; then return 0; fi
+  reply=$refusal client_options=$plain_options
+  return 1
+}
 # Prints the standard input without the option that `start-read-only-mariadb.sh` has written.
 without_read_only_option() {
   is_ours=

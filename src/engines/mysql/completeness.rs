@@ -39,7 +39,7 @@ pub(super) fn skipped(probed_pods: &ProbedPods<'_>, replica: &Server) -> Option<
 pub(super) fn missing_history(primary: &Server, replica: &Server) -> Option<Gtids> {
     let missing = primary
         .executed_gtids()?
-        .difference(&replica.executed_gtids()?)?;
+        .difference(&replica.kept_gtids()?)?;
     Some(missing.without_origin(primary.uuid(), primary.id))
         .filter(|missing| !missing.is_empty() && !primary.is_mariadb())
 }

@@ -8,17 +8,21 @@
 
 mod channel;
 mod completeness;
+mod configuration;
+mod consumers;
 mod findings;
 mod galera;
 mod group;
 mod history;
 mod operations;
+mod preconditions;
 mod probed_pod;
 mod promotion;
 mod rebuild;
 mod recognise;
 mod recovery;
 mod removal;
+mod restart;
 mod result_tables;
 mod semi_sync;
 mod server;
@@ -31,8 +35,8 @@ use crate::engine::condition::judge;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Operations,
-    Promoter, RemovalMethod, Restart, Resync,
+    AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining,
+    Operations, Promoter, RemovalMethod, Restart, Resync,
 };
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
@@ -58,13 +62,14 @@ pub(super) const MYSQL: Engine = Engine {
         judge::<removal::RemovalCheck>,
         judge::<promotion::PromotionCheck>,
     ],
+    configurator: Some(configuration::CONFIGURATOR),
     resync: Resync::Verified(rebuild::rebuild),
+    precondition_probe: Some(preconditions::login_probe),
     restart: Restart {
-        // Listing the tables by storage engine opens all their files.
-        note: Some(
-            "a restart EMPTIES tables with ENGINE=MEMORY, which can stop replication, and reverts \
-             SET GLOBAL, also of read_only",
-        ),
+        maintenance: restart::maintenance,
+        reconnect: restart::reconnect,
+        member_notes: restart::notes,
+        note: Some("a restart reverts SET GLOBAL of read_only and of replication variables"),
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
@@ -102,6 +107,7 @@ pub(super) const MYSQL: Engine = Engine {
         cpu: "its I/O and replication threads",
     },
     addition: AdditionMethod {
+        joining: Joining::Template(rebuild::check_addition),
         risk: Some("may start a second primary"),
         ..AdditionMethod::BY_TEMPLATE
     },
@@ -140,6 +146,12 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     } else {
         probed_pods.compare_primaries(topology::topology(&probed_pods), Server::unshared)
     };
+    for member in &mut topology.members {
+        if let Ok(server) = probed_pods.answer_of(member.pod.as_str()) {
+            member.connections = server.connections();
+            member.consumers = consumers::of(&probed_pods, member.pod.as_str(), server);
+        }
+    }
     let product = |server: &Server| {
         if server.is_mariadb() {
             MARIADB.title

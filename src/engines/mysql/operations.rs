@@ -21,10 +21,22 @@ const VARIABLE: Parameter = OneOf(&[
 const PERSISTENCE: Parameter = OneOf(&["persist", "running"]);
 const ON_OFF: Parameter = OneOf(&["ON", "OFF"]);
 
+/// Whether the primary has the clone plugin only for one copy.
+const PLUGIN: Parameter = OneOf(&["temporary", "permanent"]);
+
+const COPY_MYSQL: &str = concat!(
+    include_str!("clone/blocked.sh"),
+    include_str!("events.sh"),
+    include_str!("clone/mysql.sh")
+);
+
+const EVENTS: &str = concat!(include_str!("events.sh"), include_str!("replica-events.sh"));
+
 operations! {
-    ACCOUNT = "mysql.account" () => |args| script(include_str!("promotion/account.sh"), args);
+    FLUSH = "mysql.flush" () => |args| script(include_str!("flush.sh"), args);
+    RECONNECT = "mysql.reconnect" () => |args| on_replica(include_str!("reconnect.sh"), args);
     TEST_CONNECTION = "mysql.test-connection" (Host, Number)
-        => |args| script(include_str!("promotion/test-connection.sh"), args);
+        => |args| on_replica(include_str!("promotion/test-connection.sh"), args);
     FENCE = "mysql.fence" () => |args| script(include_str!("promotion/fence.sh"), args);
     UNFENCE = "mysql.unfence" () => |args| script(include_str!("promotion/unfence.sh"), args);
     EXECUTED_GTIDS = "mysql.executed-gtids" ()
@@ -33,7 +45,7 @@ operations! {
     SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF]
         => |args| script(include_str!("promotion/set-variables.sh"), args);
     DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF]
-        => |args| script(include_str!("promotion/demote.sh"), args);
+        => |args| with_events(include_str!("promotion/demote.sh"), args);
     RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF]
         => |args| script(include_str!("promotion/reset-replica.sh"), args);
     DISCONNECT_CLIENTS = "mysql.disconnect-clients" () => |args| {
@@ -49,9 +61,9 @@ operations! {
     CANCEL_PROMOTION = "mysql.cancel-promotion" ()
         => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_SOURCE = "mysql.change-source" (Host, Number)
-        => |args| script(include_str!("promotion/change-source.sh"), args);
+        => |args| on_replica(include_str!("promotion/change-source.sh"), args);
     CREDENTIALS = "mysql.credentials" ()
-        => |args| script(include_str!("promotion/credentials.sh"), args);
+        => |args| on_replica(include_str!("promotion/credentials.sh"), args);
     SAVE_CREDENTIALS = "mysql.save-credentials" ()
         => |args| script(include_str!("promotion/save-credentials.sh"), args);
     READ_SAVED_CREDENTIALS = "mysql.read-saved-credentials" ()
@@ -78,9 +90,11 @@ operations! {
         => |args| script(include_str!("promotion/end-position.sh"), args);
     WAIT_FOR_POSITION = "mysql.wait-for-position" ()
         => |args| script(include_str!("promotion/wait-for-position.sh"), args);
+    WAIT_FOR_RECEIPT = "mysql.wait-for-receipt" ()
+        => |args| script(include_str!("promotion/wait-for-receipt.sh"), args);
     PARK = "mysql.park" (OneOf(&["park", "resume"]))
-        => |args| script(include_str!("promotion/park.sh"), args);
-    FOLLOW = "mysql.follow" () => |args| script(include_str!("promotion/follow.sh"), args);
+        => |args| on_replica(include_str!("promotion/park.sh"), args);
+    FOLLOW = "mysql.follow" () => |args| on_replica(include_str!("promotion/follow.sh"), args);
     HAND_OVER = "mysql.hand-over" () => |args| script(include_str!("promotion/hand-over.sh"), args);
     KEEP_SOURCE = "mysql.keep-source" (PERSISTENCE)
         => |args| script(include_str!("promotion/keep-source.sh"), args);
@@ -89,11 +103,44 @@ operations! {
     START_POSITION = "mysql.start-position" () => |_| with_start_position("ok \"$first\"");
     SOURCE_OPTIONS = "mysql.source-options" ()
         => |_| with_start_position(include_str!("promotion/source-options.sh"));
-    CLONE_WRITABLE = "mysql.clone-writable" (Host, Number) => |args| clone("ok", args);
-    CLONE = "mysql.clone" (Host, Number)
-        => |args| clone(include_str!("promotion/start-read-only.sh"), args);
-    CLONE_MARIADB = "mariadb.clone" (Host, Number)
-        => |args| clone(include_str!("promotion/start-read-only-mariadb.sh"), args);
+    MOVE_EVENTS = "mysql.move-events" (OneOf(&["suspend", "resume", "take-over"]), ON_OFF) [Word]
+        => |args| with_events(include_str!("promotion/move-events.sh"), args);
+    EXPORT_CONFIGURATION = "mysql.export-configuration" (Word) [Word]
+        => |args| with_variables(include_str!("configuration/export.sh"), args);
+    IMPORT_CONFIGURATION = "mysql.import-configuration" (Word) [Word]
+        => |args| with_variables(include_str!("configuration/import.sh"), args);
+    ADOPT_CONFIGURATION = "mysql.adopt-configuration" (Word) [Word]
+        => |args| with_variables(include_str!("configuration/adopt.sh"), args);
+    REVERT_CONFIGURATION = "mysql.revert-configuration" ()
+        => |args| with_variables(include_str!("configuration/revert.sh"), args);
+    DISCARD_CONFIGURATION = "mysql.discard-configuration" ()
+        => |args| with_variables(include_str!("configuration/discard.sh"), args);
+    SAVE_CONFIGURATION = "mysql.save-configuration" (Word) [Word]
+        => |args| with_template(include_str!("configuration/save.sh"), args);
+    RESTORE_CONFIGURATION = "mysql.restore-configuration" ()
+        => |args| with_template(include_str!("configuration/restore.sh"), args);
+    CLONE_PLUGIN = "mysql.clone-plugin" (OneOf(&["install", "uninstall"]))
+        => |args| with_variables(include_str!("clone/plugin.sh"), args);
+    CLONE_WRITABLE = "mysql.clone-writable" (Host, Number, PLUGIN)
+        => |args| clone(COPY_MYSQL, "ok", args);
+    CLONE = "mysql.clone" (Host, Number, PLUGIN)
+        => |args| clone(COPY_MYSQL, include_str!("promotion/start-read-only.sh"), args);
+    SEND_BACKUP = "mariadb.send-backup" () => |args| {
+        script(
+            concat!(
+                include_str!("clone/blocked.sh"),
+                include_str!("clone/send-backup.sh")
+            ),
+            args,
+        )
+    };
+    CLONE_MARIADB = "mariadb.clone" (Host, Number) => |args| {
+        clone(
+            include_str!("clone/mariadb.sh"),
+            include_str!("promotion/start-read-only-mariadb.sh"),
+            args,
+        )
+    };
     LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text)
         => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
     LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text)
@@ -124,21 +171,24 @@ operations! {
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
-    (ACCOUNT, TEST_CONNECTION),
+    (CREDENTIALS, TEST_CONNECTION),
     (CREDENTIALS, DEMOTE),
     (CREDENTIALS, SAVE_CREDENTIALS),
     (DESCRIBE, CLONE),
     (DESCRIBE, SEED_GALERA),
     (DESCRIBE, CLONE_WRITABLE),
     (END_POSITION, WAIT_FOR_POSITION),
+    (END_POSITION, WAIT_FOR_RECEIPT),
     (SOURCE_OPTIONS, DEMOTE),
     (START_POSITION, FOLLOW),
-    (DESCRIBE, CLONE_MARIADB),
+    (SEND_BACKUP, CLONE_MARIADB),
     (DESCRIBE, LIMIT_DATA_LOSS),
     (DESCRIBE, LIMIT_DATA_LOSS_MARIADB),
     (DESCRIBE, START_READ_ONLY_MARIADB),
     (DESCRIBE, START_READ_ONLY),
     (EXECUTED_GTIDS, CATCH_UP),
+    (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
+    (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
     (FENCE, CATCH_UP),
     (READ_SAVED_CREDENTIALS, DEMOTE),
 ];
@@ -148,6 +198,35 @@ pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 fn script(text: &str, args: &[&str]) -> Vec<String> {
     change_argv(
         &[CLIENT, include_str!("statements.sh"), text].concat(),
+        args,
+    )
+}
+
+fn on_replica(text: &str, args: &[&str]) -> Vec<String> {
+    let parts = [
+        include_str!("receiver.sh"),
+        include_str!("replication-login.sh"),
+        text,
+    ];
+    script(&parts.concat(), args)
+}
+
+fn with_events(text: &str, args: &[&str]) -> Vec<String> {
+    script(&[EVENTS, text].concat(), args)
+}
+
+fn with_variables(text: &str, args: &[&str]) -> Vec<String> {
+    let parts = [
+        include_str!("configuration/variables.sh"),
+        include_str!("configuration/values.sh"),
+        text,
+    ];
+    with_events(&parts.concat(), args)
+}
+
+fn with_template(text: &str, args: &[&str]) -> Vec<String> {
+    with_variables(
+        &[include_str!("configuration/template.sh"), text].concat(),
         args,
     )
 }
@@ -173,11 +252,15 @@ fn with_start_position(text: &str) -> Vec<String> {
 
 /// The script of a helper pod that fills an empty volume, and then configures its server to start
 /// read-only.
-fn clone(start_read_only: &str, args: &[&str]) -> Vec<String> {
-    change_argv(
-        &[CLIENT, include_str!("clone.sh"), start_read_only].concat(),
-        &[&[HELPER_INPUT], args].concat(),
-    )
+fn clone(copy: &str, start_read_only: &str, args: &[&str]) -> Vec<String> {
+    let parts = [
+        CLIENT,
+        include_str!("clone/start.sh"),
+        copy,
+        include_str!("clone/finish.sh"),
+        start_read_only,
+    ];
+    change_argv(&parts.concat(), &[&[HELPER_INPUT], args].concat())
 }
 
 /// The script of a helper pod that runs `measure` on the data directory which its input names.

@@ -1,12 +1,22 @@
-//! A member on new volumes: a helper pod loads a dump of the primary, and then the member
+//! A member on new volumes: a helper pod makes a physical copy of the primary, and then the member
 //! replicates from there.
 
+use super::configuration::configure_copy;
 use super::operations;
 use super::probed_pod::ProbedPods;
 use super::promotion::steps;
 use super::server::Server;
-use crate::engine::{HelperTask, MemberServer, ProbeAnswers, Rebuild, RebuildRequest};
-use crate::model::Authority;
+use crate::engine::{
+    AdditionRequest, HelperTask, MemberServer, ProbeAnswers, Rebuild, RebuildRequest,
+};
+use crate::model::{Authority, Objection, Rule};
+use crate::phrase::Quote;
+use crate::plan::{AppliedWhen, Step, Timeout, Undo};
+
+/// The first version of MySQL with the clone plugin.
+const FIRST_WITH_CLONE: &[u32] = &[8, 0, 17];
+
+const PLUGIN_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Plans the rebuild of a member. In a group, its template must make it join.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
@@ -21,12 +31,75 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             "starts a new, writable database unless its template makes it join the others",
         );
     }
+    if let Some(objection) = check_copy(answers) {
+        return Rebuild::refused(objection);
+    }
     clone(answers, &answers.parse(Server::read), request).unwrap_or_else(|why| {
         Rebuild::by_template(&format!(
             "starts a new, writable database unless its template clones the primary; a helper pod \
              cannot, because {why}"
         ))
     })
+}
+
+/// Refuses to add a member on empty volumes if the primary cannot be copied.
+pub(super) fn check_addition(
+    answers: &ProbeAnswers<'_>,
+    request: &AdditionRequest<'_>,
+) -> Option<Objection> {
+    let topology = answers.topology;
+    if request.reuses_volume || topology.is_peer_cluster() || topology.has_failover_manager() {
+        return None;
+    }
+    check_copy(answers)
+}
+
+/// Refuses if no exact copy of the primary is possible. With the override, the member starts empty,
+/// and its template must fill it.
+fn check_copy(answers: &ProbeAnswers<'_>) -> Option<Objection> {
+    let name = &answers.topology.primaries().next()?.pod;
+    let probed_pods = answers.parse(Server::read);
+    let server = probed_pods.answer_of(name.as_str()).ok()?;
+    let refuse = |reason: String, fix: &'static str| {
+        let objection = Rule::NewCluster
+            .permanent(reason)
+            .requirement("without an exact copy, the member starts empty, perhaps as a primary");
+        Some(objection.fix(fix).under(Rule::SelfJoin))
+    };
+
+    if server.is_mariadb() {
+        if server.lacks_backup {
+            return refuse(
+                format!("the image of {name} has no mariadb-backup"),
+                "use an image that has it, such as the official one",
+            );
+        }
+        if server
+            .variable("secure_file_priv")
+            .is_some_and(|path| path.starts_with("/dev/null"))
+        {
+            return refuse(
+                format!("secure_file_priv keeps {name} from sending its backup"),
+                "set secure_file_priv to a writable directory",
+            );
+        }
+        return None;
+    }
+
+    if server
+        .release()
+        .is_some_and(|release| release.as_slice() < FIRST_WITH_CLONE)
+    {
+        return refuse(
+            format!("{name} cannot be cloned: CLONE needs MySQL 8.0.17"),
+            "check that the template copies the primary onto an empty volume",
+        );
+    }
+    let tables = Quote::new(server.not_cloned.as_deref()?);
+    refuse(
+        format!("CLONE copies only InnoDB, and would leave these tables empty: {tables}"),
+        "run `ALTER TABLE ... ENGINE=InnoDB` for them on the primary",
+    )
 }
 
 /// Galera fills a member by itself, once that knows that it has to join.
@@ -46,7 +119,7 @@ fn seed_galera(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Opti
     })
 }
 
-/// Plans the dump, or returns why none is possible.
+/// Plans the copy, or returns why none is possible.
 fn clone(
     answers: &ProbeAnswers<'_>,
     probed_pods: &ProbedPods<'_>,
@@ -68,13 +141,10 @@ fn clone(
     let (primary, server) = responding()
         .find(|(member, _)| is_primary(member))
         .ok_or("no primary responds")?;
-    let (host, port) = (
-        primary
-            .host
-            .as_deref()
-            .ok_or("the primary has no DNS name")?,
-        server.variable("port").unwrap_or("3306"),
-    );
+    let host = primary
+        .host
+        .as_deref()
+        .ok_or("the primary has no DNS name")?;
     if !server.is_on("log_bin") {
         return Err("the primary has no binary log");
     }
@@ -109,28 +179,6 @@ fn clone(
             Some(steps::delete_saved_credentials(primary)),
         ),
     };
-    // A template that sets the roles also decides whether a replica is read-only, and its start
-    // scripts may write.
-    let is_writable = matches!(answers.topology.authority, Authority::Template(_))
-        || !server.can_persist_read_only();
-    let operation = match (server.is_mariadb(), is_writable) {
-        (true, _) => operations::CLONE_MARIADB,
-        (false, true) => operations::CLONE_WRITABLE,
-        (false, false) => operations::CLONE,
-    };
-    let clone = HelperTask {
-        description: format!(
-            "load a dump of {} onto the new volume in a helper pod",
-            primary.pod.name
-        ),
-        operation: operation.with(&[host, port]),
-        input: Some(steps::helper_input(primary)),
-        port: port.parse().ok(),
-        timeout: Rebuild::TIMEOUT,
-        why: String::new(),
-        rejoined_when: Vec::new(),
-        after: Vec::new(),
-    };
     let attach = steps::attach_new_pod(name, &primary.container, credentials, primary, server);
     let note = replicas().next().is_none().then(|| {
         format!(
@@ -138,11 +186,90 @@ fn clone(
              user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"
         )
     });
-    Ok(Rebuild {
+    let mut rebuild = Rebuild {
         note,
         before: Vec::from_iter(before),
-        clone: Some(clone),
+        clone: Some(copy_task(answers, primary, server, host)),
         after: [attach].into_iter().chain(last).collect(),
         ..Rebuild::default()
-    })
+    };
+    if lacks_plugin(server) {
+        let [install, uninstall] = plugin_steps(primary);
+        rebuild.before.push(install);
+        rebuild.after.push(uninstall);
+    }
+    rebuild.after.extend(configure_copy(answers, primary, name));
+    Ok(rebuild)
+}
+
+/// The work of the helper pod, which reaches the primary at `host`.
+fn copy_task(
+    answers: &ProbeAnswers<'_>,
+    primary: &MemberServer,
+    server: &Server,
+    host: &str,
+) -> HelperTask {
+    let port = server.variable("port").unwrap_or("3306");
+    let task = |tool: &str, operation, input| {
+        let description = format!(
+            "clone {} onto the new volume in a helper pod ({tool})",
+            primary.pod.name
+        );
+        HelperTask {
+            input: Some(input),
+            port: port.parse().ok(),
+            timeout: Rebuild::TIMEOUT,
+            ..HelperTask::alone(description, operation)
+        }
+    };
+    if server.is_mariadb() {
+        return task(
+            "mariadb-backup",
+            operations::CLONE_MARIADB.with(&[host, port]),
+            primary.process(operations::SEND_BACKUP.with(&[])),
+        );
+    }
+
+    // A template that sets the roles also decides whether a replica is read-only, and its start
+    // scripts may write.
+    let is_writable = matches!(answers.topology.authority, Authority::Template(_))
+        || !server.can_persist_read_only();
+    let definition = if is_writable {
+        operations::CLONE_WRITABLE
+    } else {
+        operations::CLONE
+    };
+    let plugin = if lacks_plugin(server) {
+        "temporary"
+    } else {
+        "permanent"
+    };
+    task(
+        "CLONE",
+        definition.with(&[host, port, plugin]),
+        steps::helper_input(primary),
+    )
+}
+
+/// Whether MySQL runs without the clone plugin, which defines this variable.
+fn lacks_plugin(server: &Server) -> bool {
+    !server.is_mariadb() && server.variable("clone_buffer_size").is_none()
+}
+
+/// Installs the clone plugin on the primary, and uninstalls it.
+fn plugin_steps(primary: &MemberServer) -> [Step; 2] {
+    let effect = |action: &str| {
+        primary.command(
+            format!("{action} the clone plugin on {}", primary.pod.name),
+            operations::CLONE_PLUGIN.with(&[action]),
+        )
+    };
+    let revert = Undo::by(effect("uninstall"), AppliedWhen::Idempotent, Vec::new());
+    let not_needed = Undo::NotNeeded {
+        why: "the plugin is no longer needed".to_owned(),
+    };
+    [
+        Step::idempotent(effect("install"), revert, PLUGIN_TIMEOUT),
+        Step::idempotent(effect("uninstall"), not_needed, PLUGIN_TIMEOUT),
+    ]
 }

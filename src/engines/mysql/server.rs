@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::channel::Channel;
+use super::consumers::DumpThread;
 use super::history::Gtids;
+use super::preconditions::SlowSession;
 use super::result_tables::{ResultTables, Row, cell, filters};
 use crate::engine::answer;
 use crate::engine::script::probe_argv;
-use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+use crate::model::{Connections, ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
 
 /// Identifies the answer of this probe.
 pub(super) const ID: &str = "mysql";
@@ -42,6 +44,10 @@ pub(super) struct Server {
     pub(super) channels: Vec<Channel>,
     /// The replicas that are registered with it.
     pub(super) registered: Vec<RegisteredReplica>,
+    /// The connections that read its binary log.
+    pub(super) dump_threads: Vec<DumpThread>,
+    /// The sessions that would prolong a pause of writes, the oldest first.
+    pub(super) slow_sessions: Vec<SlowSession>,
     /// Its view of the replication group; empty without one.
     pub(super) group: Vec<GroupRow>,
     /// The transactions that it has received from its group, whether or not it has applied them.
@@ -50,10 +56,14 @@ pub(super) struct Server {
     pub(super) logs: Vec<(String, u64)>,
     /// The filters of its binary log, such as `Binlog_Ignore_DB=bills`.
     pub(super) binlog_filters: Vec<String>,
-    /// The scheduled events that run if it is the primary.
-    pub(super) events: Option<String>,
+    /// Its scheduled events, without those that a user has disabled on this server.
+    pub(super) events: Vec<Event>,
     /// The connected users to whom `read_only` does not apply; MariaDB only.
     pub(super) privileged_users: Option<String>,
+    /// The tables whose rows CLONE does not copy; MySQL only.
+    pub(super) not_cloned: Option<String>,
+    /// Whether its image is known to lack `mariadb-backup`; MariaDB only.
+    pub(super) lacks_backup: bool,
     /// Client sessions by state, without our own.
     sessions: BTreeMap<String, u32>,
     /// Home directory of the server process, if it reads option files there and no argument
@@ -67,6 +77,15 @@ pub(super) struct RegisteredReplica {
     pub(super) id: u32,
     /// Its `report_host`, if it is set.
     pub(super) host: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Event {
+    /// A hash of its name, which can be the argument of an operation.
+    pub(super) id: String,
+    pub(super) name: String,
+    /// If not, it is disabled as on a replica.
+    pub(super) is_enabled: bool,
 }
 
 /// A row of `replication_group_members`.
@@ -119,6 +138,7 @@ impl Server {
         // Older snapshots do not have this table.
         let options = tables.pairs("options").unwrap_or_default();
         let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
+        let copy = tables.pairs("copy").unwrap_or_default();
         Ok(Self {
             id: required("server_id")?
                 .parse()
@@ -129,6 +149,18 @@ impl Server {
                 .rows("replicas")?
                 .iter()
                 .filter_map(registered)
+                .collect(),
+            dump_threads: tables
+                .rows("readers")
+                .unwrap_or_default()
+                .iter()
+                .filter_map(DumpThread::read)
+                .collect(),
+            slow_sessions: tables
+                .rows("slow")
+                .unwrap_or_default()
+                .iter()
+                .filter_map(SlowSession::read)
                 .collect(),
             group: tables.rows("group")?.iter().filter_map(group).collect(),
             received_from_group: tables
@@ -149,8 +181,15 @@ impl Server {
                 .flatten()
                 .flat_map(|row| filters(row, "Binlog_"))
                 .collect(),
-            events: option("events").map(|events| identifiers(&events)),
+            events: tables
+                .rows("events")
+                .unwrap_or_default()
+                .iter()
+                .filter_map(event)
+                .collect(),
             privileged_users: option("privileged_users").map(|users| identifiers(&users)),
+            not_cloned: cell(&copy, &["not_cloned"]).map(answer::one_line),
+            lacks_backup: copy.contains_key("lacks_backup"),
             home: option("home"),
             variables,
         })
@@ -273,6 +312,23 @@ impl Server {
             .is_some_and(|home| self.variable("datadir").map(path) == Some(home))
     }
 
+    /// Whether it is a replica with a configured delay.
+    pub(super) fn is_delayed(&self) -> bool {
+        self.channels
+            .iter()
+            .any(|channel| channel.delay_seconds > 0)
+    }
+
+    /// The transactions that it does not request from its next source. Only a delayed replica of
+    /// MySQL keeps its relay log when its source changes.
+    pub(super) fn kept_gtids(&self) -> Option<Gtids> {
+        if self.is_delayed() && !self.is_mariadb() {
+            self.received_and_executed_gtids()
+        } else {
+            self.executed_gtids()
+        }
+    }
+
     /// Whether its binary log has the transactions that it replicates.
     pub(super) fn logs_updates(&self) -> bool {
         self.is_on("log_bin")
@@ -299,6 +355,17 @@ impl Server {
         self.group
             .iter()
             .find(|row| Some(row.uuid.as_str()) == self.uuid())
+    }
+
+    /// Its connections, without that of the probe. The one that is reserved for an administrator is
+    /// additional to the limit.
+    pub(super) fn connections(&self) -> Option<Connections> {
+        let connected: u32 = self.status("Threads_connected")?.parse().ok()?;
+        Some(Connections {
+            used: connected.saturating_sub(1),
+            limit: self.variable("max_connections")?.parse().ok()?,
+            setting: "max_connections",
+        })
     }
 
     /// Counts client sessions.
@@ -336,6 +403,14 @@ fn identifiers(list: &str) -> String {
         .map(answer::identifier)
         .collect();
     names.join(", ")
+}
+
+fn event(row: &Row) -> Option<Event> {
+    Some(Event {
+        id: cell(row, &["id"])?.to_owned(),
+        name: answer::identifier(cell(row, &["name"])?),
+        is_enabled: cell(row, &["is_enabled"])? == "1",
+    })
 }
 
 fn registered(row: &Row) -> Option<RegisteredReplica> {

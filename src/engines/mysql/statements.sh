@@ -1,14 +1,7 @@
 # SQL statements of this product. They are read from standard input, so that no secret appears on a command line.
-read_version() { run_client --skip-column-names -e 'SELECT VERSION()' 2>&1; }
-version=$(read_version) || case $version in
-  # No server listens on the socket. Some servers have none.
-  *'ERROR 2002 '*)
-    server_host=127.0.0.1
-    version=$(read_version) || exit_on_error $? "$version" ;;
-  *) exit_on_error 1 "$version" ;;
-esac
+log_in 'SELECT VERSION()' || exit_on_error 1 "$reply"
 # The version is on the last line, after warnings.
-version=$(printf '%s\n' "$version" | tail -n 1)
+version=$(printf '%s\n' "$reply" | tail -n 1)
 case $version in
 *MariaDB* | 5.* | 8.0.[0-9] | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[0-5]*)
   replica=SLAVE option_prefix=MASTER change_source='CHANGE MASTER TO' public_key=GET_MASTER_PUBLIC_KEY ;;

@@ -852,7 +852,11 @@ fn a_refused_password_is_unknown_with_the_servers_error() {
     ];
     let topology = read(&MYSQL, &pods(), &outputs);
     let why = format!("exit code 1: \"{}\"", stderr.trim());
-    assert_eq!(topology.members[1], Member::unknown("db-1".into(), &why));
+    let expected = Member {
+        rejects_login: true,
+        ..Member::unknown("db-1".into(), &why)
+    };
+    assert_eq!(topology.members[1], expected);
 }
 
 #[test]

@@ -227,6 +227,10 @@ fn lag(
             channel.host
         )),
     };
+    // After a promotion, the applied position may be one in the binary log of the former source.
+    if channel.has_delayed_transactions() && bytes == Known::Value(0) {
+        return unknown("it waits for its configured delay".to_owned());
+    }
     let delay_ms = delay(channel, &bytes);
     Lag::new(bytes, delay_ms)
 }

@@ -22,7 +22,8 @@ use crate::engine::answer::{identifier, one_line};
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{
-    AdditionMethod, Engine, Evidence, FailoverManager, Promoter, RemovalMethod, Resync,
+    AdditionMethod, Copies, Engine, Evidence, FailoverManager, Promoter, RemovalMethod, Restart,
+    Resync,
 };
 use crate::engines::postgres::{self, ProbedPod};
 use crate::model::{
@@ -46,8 +47,16 @@ pub(super) const ENGINE: Engine = Engine {
         judge::<promotion::PromotionCheck>,
         judge::<postgres::RemovalCheck>,
     ],
-    resync: Resync::Verified(|_, _| crate::engine::Rebuild::default()),
+    resync: Resync::Verified(|answers, request| {
+        postgres::archive_before_rebuild(answers, request, crate::engine::Rebuild::default())
+    }),
+    restart: Restart {
+        maintenance: postgres::preconditions::maintenance,
+        member_notes: postgres::preconditions::stop_notes,
+        ..Restart::PLAIN
+    },
     promoter: Some(Promoter {
+        required_replicas: promotion::required_replicas,
         measure_data_loss: postgres::measure_data_loss,
         manager: FailoverManager {
             is_active: |_| true,
@@ -56,10 +65,16 @@ pub(super) const ENGINE: Engine = Engine {
         },
         ..Promoter::new(promotion::METHODS, 5432)
     }),
+    precondition_probe: postgres::ENGINE.precondition_probe,
     role_probes: &[postgres::PROBE_ID],
     console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
+    copies: Copies {
+        resync_empty_replica: true,
+        ..Copies::USUAL
+    },
     fixed_settings: postgres::ENGINE.fixed_settings,
+    configurator: postgres::ENGINE.configurator,
     // Patroni finds its cluster by itself.
     addition: AdditionMethod {
         risk: None,
@@ -111,6 +126,9 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         }
     }
     keep_slots_of_primaries(&mut topology);
+    topology
+        .findings
+        .extend(postgres::archive_findings(workload, &probed_pods));
     topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
     if topology.primaries().next().is_none() {
         topology

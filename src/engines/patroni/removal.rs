@@ -30,8 +30,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .into_iter()
         .collect();
     let removed_when = Vec::from_iter((!request.remaining.is_empty()).then_some(unlisted));
+    let archive = postgres::archive_before_stop(answers, request);
     Removal {
         objections,
+        before: Vec::from_iter(archive.map(|step| request.when_safe(step))),
         removed_when,
         rejoined_when,
         ..Removal::default()

@@ -1,14 +1,19 @@
 //! Addition and rebuild of a standby. An added one is cloned by its pod template, a rebuilt one by
 //! a helper pod.
 
+use std::path::Path;
+
 use super::operations::{CLONE, CONNINFO};
 use super::promotion::{Address, create_slots, replicate_from, streams_from};
+use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
+use super::{archive_before_rebuild, slots};
 use crate::engine::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };
-use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid};
+use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid, Workload};
+use crate::phrase::Quote;
 use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
 
 /// Plans the addition of a standby.
@@ -99,12 +104,24 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
 
 /// Plans the rebuild of a standby.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
-    clone(answers, request).unwrap_or_else(|why| {
+    let mut rebuild = clone(answers, request).unwrap_or_else(|why| {
         Rebuild::by_template(&format!(
             "runs `initdb` unless its template clones the primary; a helper pod cannot, because \
              {why}"
         ))
-    })
+    });
+
+    let name = request.name.as_str();
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if let Some(note) = slots::lost_with_volume_note(name, &probed_pods) {
+        rebuild.add_note(&note);
+    }
+    if let Some(primary) = probed_pods.servers().find(|server| !server.in_recovery)
+        && let Some(note) = slots::unclaimed_note(name, primary, &probed_pods)
+    {
+        rebuild.add_note(&note);
+    }
+    archive_before_rebuild(answers, request, rebuild)
 }
 
 /// Plans a base backup onto the new volume, or returns why none is possible.
@@ -132,28 +149,19 @@ fn clone(
         // the primary give the login.
         .or_else(|| Some((primary, probed_pods.answer_of(&primary.pod.name).ok()?)))
         .ok_or("the primary does not respond")?;
-    let note = server.primary_host.is_none().then(|| {
-        format!(
-            "{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"
-        )
-    });
     let directory = server
         .settings
         .data_directory
         .as_deref()
         .unwrap_or_default();
-    let [template] = &request.workload.claim_templates[..] else {
-        return Err("a member has several PVCs");
-    };
-    let mut mounts = request
-        .workload
-        .template
-        .containers
-        .iter()
-        .flat_map(|container| &container.mounts);
-    mounts
-        .find(|(volume, path)| *volume == template.name && directory.starts_with(path))
-        .ok_or("its data directory is unknown")?;
+    if !is_on_claim(request.workload, directory) {
+        return Err("its data directory is unknown");
+    }
+    let tablespaces = probed_pods
+        .answer_of(&primary.pod.name)
+        .ok()
+        .and_then(|source| source.tablespaces.as_deref())
+        .unwrap_or_default();
 
     // repmgr gives each of its standbys a slot by its own name.
     let uses_slot = server
@@ -162,7 +170,9 @@ fn clone(
         .as_ref()
         .is_some_and(|slot| !slot.is_empty() && !slot.starts_with("repmgr_slot_"));
     let current = topology.member(name).and_then(|member| member.slot.clone());
+    let primary_server = probed_pods.answer_of(&primary.pod.name).ok();
     let slot = current
+        .or_else(|| slots::existing_slot(name.as_str(), primary_server?, &probed_pods))
         .or_else(|| uses_slot.then(|| slot_name(name)))
         .unwrap_or_default();
     let found = topology
@@ -190,12 +200,14 @@ fn clone(
             .chain([temporary.clone()])
             .collect::<Vec<_>>(),
     );
+    let mut arguments = vec![directory, host.as_str(), port.as_str(), slot.as_str()];
+    arguments.extend(tablespaces.iter().map(String::as_str));
     let clone = HelperTask {
         description: format!(
             "clone {} onto the new volume in a helper pod (pg_basebackup)",
             primary.pod.name
         ),
-        operation: CLONE.with(&[directory, &host, &port, &slot]),
+        operation: CLONE.with(&arguments),
         input: Some(example.process(CONNINFO.with(&[&host, &port, name.as_str()]))),
         port: port.parse().ok(),
         timeout: Rebuild::TIMEOUT,
@@ -211,10 +223,47 @@ fn clone(
     Ok(Rebuild {
         before,
         clone: Some(clone),
-        note,
+        note: clone_note(request, server, tablespaces),
         after: Vec::from_iter(drop_slot(&temporary)),
         ..Rebuild::default()
     })
+}
+
+/// Whether a path is on one of the PVCs of a member.
+fn is_on_claim(workload: &Workload, path: &str) -> bool {
+    let containers = workload.template.containers.iter();
+    containers
+        .flat_map(|container| &container.mounts)
+        .any(|(volume, mount)| workload.has_claim_for(volume) && Path::new(path).starts_with(mount))
+}
+
+/// Names the login of the clone, unless `example` has one, and the files that the member will lack.
+fn clone_note(
+    request: &RebuildRequest<'_>,
+    example: &Server,
+    tablespaces: &[String],
+) -> Option<String> {
+    let name = request.name;
+    let mut notes = Vec::new();
+    if example.primary_host.is_none() {
+        notes.push(format!(
+            "{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"
+        ));
+    }
+    if request.workload.claims_of(name).len() > 1 {
+        notes.push(format!(
+            "the new volumes of {name} get only the data directory, the WAL and the tablespaces"
+        ));
+    }
+    for location in tablespaces {
+        if !is_on_claim(request.workload, location) {
+            notes.push(format!(
+                "the tablespace in {} is on no PVC, so {name} will lack its data",
+                Quote::new(location)
+            ));
+        }
+    }
+    (!notes.is_empty()).then(|| notes.join("; "))
 }
 
 fn slot_name(pod: &PodName) -> String {

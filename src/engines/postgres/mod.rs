@@ -5,14 +5,18 @@
 //! PostgreSQL 15.18 and 17.11.
 
 mod addition;
+mod archive;
+mod configuration;
 mod findings;
 mod operations;
 pub mod pgbouncer;
 pub mod pgpool;
+pub(super) mod preconditions;
 mod promotion;
 mod recognise;
 mod removal;
 mod server;
+mod slots;
 mod sync;
 mod topology;
 
@@ -27,11 +31,12 @@ use crate::engine::{
     RemovalMethod, Restart, Resync,
 };
 use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
+pub(super) use archive::{archive_before_rebuild, archive_before_stop, archive_findings};
 #[cfg(test)]
 pub(super) use promotion::PROMOTION_PROBES;
 pub(super) use promotion::{
-    Failover, METHODS, PromotionCheck, check_unlogged_tables, describe_data_loss,
-    measure_data_loss, plan_election, plan_failover, plan_switchover,
+    Failover, METHODS, PromotionCheck, describe_data_loss, measure_data_loss, plan_election,
+    plan_failover, plan_switchover, wal_readers,
 };
 pub(super) use recognise::container;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
@@ -66,20 +71,25 @@ pub(super) const ENGINE: Engine = Engine {
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         ..Promoter::new(METHODS, 5432)
     }),
+    precondition_probe: Some(preconditions::probe),
     role_probes: &[PROBE_ID],
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
     operations: Operations {
         pipes: operations::PIPES,
         cleanups: operations::CLEANUPS,
+        slow: &[operations::CHECKPOINT],
         ..operations::OPERATIONS
     },
     fixed_settings: FixedSettings {
         memory: "shared_buffers, work_mem, effective_cache_size",
         cpu: "max_parallel_workers",
     },
+    configurator: Some(configuration::CONFIGURATOR),
     restart: Restart {
         note: Some("an evicted member gets a fast shutdown, which ends its sessions"),
         shutdown: Some(include_str!("fast-shutdown.sh")),
+        maintenance: preconditions::maintenance,
+        member_notes: preconditions::stop_notes,
         ..Restart::PLAIN
     },
     addition: AdditionMethod {
@@ -112,6 +122,9 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     topology
         .findings
         .extend(findings::missing_slots(workload, &probed_pods));
+    topology
+        .findings
+        .extend(archive_findings(workload, &probed_pods));
     probed_pods.compare_primaries(topology, Server::unshared)
 }
 

@@ -26,15 +26,54 @@ operations! {
          (SELECT FROM pg_replication_slots WHERE slot_name = required.name)",
         required(names)
     ));
+    /// These slots retain WAL only from their first use.
+    CREATE_UNUSED_SLOTS = "postgres.create-unused-slots" (Word) [Word] => |names| sql(&format!(
+        "SELECT pg_create_physical_replication_slot(required.name) FROM {} WHERE NOT EXISTS \
+         (SELECT FROM pg_replication_slots WHERE slot_name = required.name)",
+        required(names)
+    ));
     DROP_SLOTS = "postgres.drop-slots" (Word) [Word] => |names| sql(&format!(
         "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots JOIN {} ON slot_name \
          = required.name WHERE NOT active",
         required(names)
     ));
+    DROP_OUTSIDE_SLOTS = "postgres.drop-outside-slots" (OneOf(&["drop", "synchronize"])) [Word]
+        => |args| script(include_str!("promotion/drop-outside-slots.sh"), args);
+    SET_AWAITED_SLOTS = "postgres.set-awaited-slots" (Optional(&Word))
+        => |args| script(include_str!("promotion/set-awaited-slots.sh"), args);
+    WAIT_FOR_ARCHIVER = "postgres.wait-for-archiver" ()
+        => |args| script(include_str!("archive/wait.sh"), args);
+    VERIFY_ARCHIVER = "postgres.verify-archiver" ()
+        => |args| script(include_str!("archive/verify.sh"), args);
+    TRANSFER_WAL = "postgres.transfer-wal" () => |args| {
+        script(
+            concat!(
+                include_str!("archive/transfer.sh"),
+                include_str!("archive/from-standby.sh")
+            ),
+            args,
+        )
+    };
+    MARK_ARCHIVE_GAP = "postgres.mark-archive-gap" (Number, OneOf(&["quiet", "warn"]))
+        => |args| timeline_script(include_str!("archive/mark-gap.sh"), args);
+    ARCHIVE_TIMELINE = "postgres.archive-timeline" ()
+        => |args| timeline_script(include_str!("archive/begin-timeline.sh"), args);
+    RECORD_ARCHIVE_GAP = "postgres.record-archive-gap" ()
+        => |args| gap_script(include_str!("archive/record-gap.sh"), args);
+    REPORT_ARCHIVE_GAP = "postgres.report-archive-gap" ()
+        => |args| gap_script(include_str!("archive/report-gap.sh"), args);
     SET_SYNC_STANDBYS = "postgres.set-sync-standbys" (Optional(&Text))
         => |args| script(include_str!("promotion/set-sync-standbys.sh"), args);
     RESTORE_SYNC_STANDBYS = "postgres.restore-sync-standbys" ()
         => |args| script(include_str!("promotion/restore-sync-standbys.sh"), args);
+    EXPORT_CONFIGURATION = "postgres.export-configuration" (Word) [Word]
+        => |args| configuration_script(include_str!("configuration/export.sh"), args);
+    IMPORT_CONFIGURATION = "postgres.import-configuration" (Word) [Word]
+        => |args| configuration_script(include_str!("configuration/import.sh"), args);
+    REVERT_CONFIGURATION = "postgres.revert-configuration" ()
+        => |args| configuration_script(include_str!("configuration/revert.sh"), args);
+    DISCARD_CONFIGURATION = "postgres.discard-configuration" ()
+        => |args| script(include_str!("configuration/discard.sh"), args);
     SHOW_CONNINFO = "postgres.show-conninfo" ()
         => |args| script(include_str!("promotion/show-conninfo.sh"), args);
     CONFIGURE_STANDBY = "postgres.configure-standby"
@@ -63,6 +102,14 @@ operations! {
         => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
     STOP_ON_REQUEST = "postgres.stop-on-request" ()
         => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
+    CHECKPOINT = "postgres.write-checkpoint" ()
+        => |args| script(include_str!("preconditions/checkpoint.sh"), args);
+    CATCH_UP = "postgres.end-blocking-queries" () => |_| {
+        script(
+            include_str!("preconditions/catch-up.sh"),
+            &[include_str!("promotion/end-conflicts.sql")],
+        )
+    };
     TEST_RESTORE_COMMAND = "postgres.test-restore-command" ()
         => |args| script(include_str!("promotion/test-restore-command.sh"), args);
     DISCONNECT_CLIENTS = "postgres.disconnect-clients" () => |args| {
@@ -101,7 +148,11 @@ operations! {
         helper_script(
             concat!(
                 include_str!("promotion/wal.sh"),
-                include_str!("promotion/rejoin.sh")
+                include_str!("archive/gap.sh"),
+                include_str!("archive/transfer.sh"),
+                include_str!("archive/before-rejoin.sh"),
+                include_str!("promotion/rejoin.sh"),
+                include_str!("archive/after-rejoin.sh")
             ),
             args,
         )
@@ -128,15 +179,17 @@ operations! {
         => |args| pgbouncer::script(include_str!("pgbouncer/resume.sh"), args);
     DISCONNECT_POOLS = "postgres.disconnect-pools" (Optional(&Word)) [Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
-    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word))
+    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) [Path]
         => |args| helper_script(include_str!("clone.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
     (CONNINFO, CLONE),
     (CONNINFO, REJOIN),
+    (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
     (SHOW_CONNINFO, CONFIGURE_STANDBY),
     (SHOW_CONNINFO, TAKE_PLACE),
+    (TRANSFER_WAL, RECORD_ARCHIVE_GAP),
     (WAL_END, LIMIT_DATA_LOSS),
 ];
 
@@ -147,6 +200,7 @@ fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
     let parts = [
         SERVER,
         include_str!("promotion/connect-helper.sh"),
+        include_str!("base-backup.sh"),
         text,
         include_str!("promotion/finish-standby.sh"),
     ];
@@ -156,6 +210,22 @@ fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
     change_argv(&[SERVER, include_str!("settings.sh"), text].concat(), args)
+}
+
+fn configuration_script(text: &str, args: &[&str]) -> Vec<String> {
+    let functions = concat!(
+        include_str!("configuration/tables.sh"),
+        include_str!("configuration/values.sh")
+    );
+    script(&[functions, text].concat(), args)
+}
+
+fn gap_script(text: &str, args: &[&str]) -> Vec<String> {
+    script(&[include_str!("archive/gap.sh"), text].concat(), args)
+}
+
+fn timeline_script(text: &str, args: &[&str]) -> Vec<String> {
+    gap_script(&[include_str!("archive/timeline.sh"), text].concat(), args)
 }
 
 fn sql(statements: &str) -> Vec<String> {

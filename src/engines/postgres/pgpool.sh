@@ -2,4 +2,4 @@
 # refuses options.
 proxy_host=$1
 
-PGOPTIONS='' psql -XAtqw -h "$proxy_host" -U "${user:-postgres}" -d postgres -c '/*NO LOAD BALANCE*/ SELECT pg_catalog.pg_is_in_recovery()'
+PGOPTIONS='' psql -XAtqw -h "$proxy_host" -U "$user" -d postgres -c '/*NO LOAD BALANCE*/ SELECT pg_catalog.pg_is_in_recovery()'

@@ -1,16 +1,9 @@
 # Runs a statement.
 statement=$1
 
-query() { psql -XAtqw "$@" -U "${user:-postgres}" -d postgres -c "$statement"; }
-query
+login_psql -c "$statement"
 code=$?
-# Exit code 2: no connection. Some servers accept root over TCP only.
-if [ "$code" -eq 2 ]; then
-  { errors=$(query -h 127.0.0.1 2>&1 >&3); } 3>&1
-  code=$?
-  case $errors in
-    *'no password supplied'*) no_credentials "$errors" ;;
-    ?*) printf '%s\n' "$errors" >&2 ;;
-  esac
-fi
-exit "$code"
+# Exit code 2: no connection.
+if [ "$code" -ne 2 ]; then exit "$code"; fi
+require_login
+login_psql -c "$statement"

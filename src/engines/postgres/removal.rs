@@ -4,6 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
+use super::slots::lost_with_volume_note;
+use super::topology::read_pods;
 use crate::engine::condition::Condition;
 use crate::engine::removal::{check_no_followers, holds_if, observed_undo};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -22,7 +24,19 @@ pub(in crate::engines) fn removal(
 ) -> Removal {
     let topology = answers.topology;
     let member = topology.member(&request.name);
+    let archive = super::archive_before_stop(answers, request);
+    // If the whole database stops, its members start again with their slots.
+    let note = if request.remaining.is_empty() {
+        None
+    } else {
+        lost_with_volume_note(
+            request.name.as_str(),
+            &read_pods(answers.pods, answers.outputs),
+        )
+    };
     Removal {
+        note,
+        before: Vec::from_iter(archive.map(|step| request.when_safe(step))),
         objections: member
             .into_iter()
             .flat_map(|member| objections(answers, member))
@@ -225,6 +239,7 @@ fn judge_streaming(member: &Member) -> Verdict {
     let pod = &member.pod;
     match (&member.role, &member.receiving) {
         (Known::Value(Role::Primary), _) => Verdict::broken(format!("{pod} is now a primary")),
+        _ if member.awaits_delay => Verdict::Holds,
         (_, Some(Known::Value(true))) => Verdict::Holds,
         (_, Some(Known::Value(false))) => {
             Verdict::not_yet(format!("{pod} does not receive WAL yet"))

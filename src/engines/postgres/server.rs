@@ -5,9 +5,10 @@ use std::fmt;
 
 use serde::Deserialize;
 
+use super::archive::Archive;
 use crate::engine::answer;
 use crate::engine::script::probe_argv;
-use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+use crate::model::{Connections, ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
 
 /// Identifies the output of the query.
 pub(in crate::engines) const ID: &str = "postgres";
@@ -16,6 +17,7 @@ pub(in crate::engines) const ID: &str = "postgres";
 const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("server.sh"),
+    include_str!("require-login.sh"),
     include_str!("probe.sh")
 );
 
@@ -43,6 +45,7 @@ pub(in crate::engines) struct Server {
     pub(super) user: String,
     /// Whether that user can read all statistics, including other users' sessions.
     pub(super) sees_all: bool,
+    pub(super) is_superuser: Option<bool>,
     /// `pg_is_in_recovery()`: true on a standby.
     pub(super) in_recovery: bool,
     /// `system_identifier` from `pg_control_system()`.
@@ -67,6 +70,8 @@ pub(in crate::engines) struct Server {
     pub(super) replay_paused: Option<bool>,
     /// Whether replay waits for more WAL.
     pub(super) replay_idle: Option<bool>,
+    /// While replay waits for a query: the processes with a transaction, the oldest first.
+    pub(super) replay_blockers: Option<Vec<u32>>,
     /// The host in `primary_conninfo`.
     pub(super) primary_host: Option<String>,
     /// Whether `restore_command` is set. The command itself may contain a password.
@@ -89,14 +94,24 @@ pub(in crate::engines) struct Server {
     pub(super) slots: Vec<SlotRow>,
     /// Client sessions by state, without this tool's own.
     sessions: Option<BTreeMap<String, u32>>,
+    /// Client connections, including those of Patroni.
+    connections: Option<u32>,
+    /// `max_connections` without the reserved ones.
+    connection_limit: Option<u32>,
     /// Selected settings.
     pub(super) settings: Settings,
     /// Some of the settings that come from a file in the data directory, and therefore move with
     /// its volume.
     volume_settings: Option<Vec<String>>,
+    /// The locations of the tablespaces of a primary, without the built-in ones.
+    pub(super) tablespaces: Option<Vec<String>>,
     /// Prepared transactions.
     pub(super) prepared: Option<Prepared>,
     pub(super) archiver: Option<Archiver>,
+    /// `None` for a user without `pg_monitor`.
+    pub(super) archive: Option<Archive>,
+    /// Whether a run has recorded that the WAL archive may be incomplete.
+    pub(super) has_archive_gap: Option<bool>,
     /// The last checkpoint; on a standby, the last restartpoint.
     pub(super) checkpoint: Option<Checkpoint>,
     /// Age of the oldest client transaction, in milliseconds.
@@ -108,6 +123,8 @@ pub(in crate::engines) struct Server {
 pub(super) struct Checkpoint {
     /// LSN of its record.
     pub(super) lsn: Option<Lsn>,
+    /// The LSN from which a new slot retains WAL. It is empty in a saved report.
+    pub(super) redo: Option<String>,
 }
 
 /// A row of `pg_stat_wal_receiver`; users without `pg_monitor` see only its `pid`.
@@ -152,6 +169,15 @@ pub(super) struct SlotRow {
     pub(super) slot_name: String,
     /// `physical` or `logical`.
     pub(super) slot_type: String,
+    /// Whether it ends with its session.
+    #[serde(default)]
+    pub(super) temporary: bool,
+    /// Whether it was copied from a primary; since PostgreSQL 17.
+    pub(super) synced: Option<bool>,
+    /// Why it can no longer be used; since PostgreSQL 17.
+    pub(super) invalidation_reason: Option<String>,
+    /// The LSN from which it retains WAL, if any. It is empty in a saved report.
+    pub(super) restart_lsn: Option<String>,
     /// Whether it is in use.
     pub(super) active: bool,
     /// The process id of the walsender that uses it.
@@ -184,6 +210,8 @@ pub(super) struct Settings {
     pub(super) max_prepared_transactions: Option<String>,
     /// The limit on replication slots.
     pub(super) max_replication_slots: Option<String>,
+    /// How long replay waits for a query, in milliseconds; -1 means without limit.
+    pub(super) max_standby_streaming_delay: Option<String>,
     /// See `max_connections`.
     pub(super) max_wal_senders: Option<String>,
     /// See `max_connections`.
@@ -194,6 +222,10 @@ pub(super) struct Settings {
     pub(super) port: Option<String>,
     /// In milliseconds.
     pub(super) recovery_min_apply_delay: Option<String>,
+    /// The physical slots that logical consumers wait for; since PostgreSQL 17.
+    pub(super) synchronized_standby_slots: Option<String>,
+    /// In bytes.
+    pub(super) wal_segment_size: Option<String>,
     /// `on`, `remote_apply`, `remote_write`, `local` or `off`.
     pub(super) synchronous_commit: Option<String>,
     /// The version as a number, such as 150018.
@@ -273,8 +305,32 @@ impl Server {
         }
     }
 
-    /// Returns the slot that its WAL receiver uses.
+    /// Whether it is a standby with `recovery_min_apply_delay`.
+    pub(super) fn is_delayed(&self) -> bool {
+        let delay = self.settings.recovery_min_apply_delay.as_deref();
+        self.in_recovery && delay.is_some_and(|delay| !matches!(delay, "" | "0"))
+    }
+
+    /// Whether it is a delayed standby with WAL left to replay. Only the replay starts a WAL
+    /// receiver or changes its timeline, once it needs more WAL.
+    pub(super) fn awaits_delay(&self) -> bool {
+        self.is_delayed() && self.replay_idle != Some(true)
+    }
+
+    pub(super) fn connections(&self) -> Option<Connections> {
+        Some(Connections {
+            used: self.connections?,
+            limit: self.connection_limit?,
+            setting: "max_connections",
+        })
+    }
+
+    /// Returns the slot that its WAL receiver uses, or will use after its delay.
     pub(super) fn slot(&self) -> Option<&str> {
+        if self.wal_receiver.is_none() && self.is_delayed() {
+            let setting = self.settings.primary_slot_name.as_deref();
+            return setting.filter(|name| !name.is_empty());
+        }
         self.wal_receiver
             .as_ref()?
             .slot_name
@@ -292,17 +348,10 @@ impl Server {
             .map(|number| number / 10_000)
     }
 
-    /// Counts the WAL files that wait for the archiver; `None` if archiving is off or its state is
-    /// unknown.
-    pub(super) fn unarchived_files(&self) -> Option<u64> {
-        let is_enabled = matches!(self.settings.archive_mode.as_deref(), Some("on" | "always"));
-        let archived = segment(
-            self.archiver
-                .as_ref()
-                .filter(|_| is_enabled)?
-                .last_archived_wal
-                .as_deref()?,
-        )?;
+    /// Counts the WAL files since the last archived one, for a user who cannot list those that
+    /// wait.
+    pub(super) fn estimate_unarchived_files(&self) -> Option<u64> {
+        let archived = segment(self.archiver.as_ref()?.last_archived_wal.as_deref()?)?;
         let current = segment(self.wal_file.as_deref()?)?;
         Some(current.saturating_sub(archived).saturating_sub(1))
     }

@@ -3,8 +3,7 @@
 PGOPTIONS='-c statement_timeout=0 -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic -c pgaudit.log=none'
 # An ordinary role may have defined operators in schema public, which would run as the superuser.
 export PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c pg_stat_statements.track=none -c auto_explain.log_min_duration=-1"
-host=
-connect() { psql -XAtqw -v ON_ERROR_STOP=1 ${host:+-h "$host"} -U "${user:-postgres}" -d postgres "$@"; }
+connect() { login_psql -v ON_ERROR_STOP=1 "$@"; }
 # Runs statements. If the connection is lost (exit code 2), it is unknown what they changed; other errors are those of the server.
 sql() {
   code=0
@@ -17,7 +16,7 @@ secret_sql() {
 }
 read_state() { connect -c "SELECT pg_is_in_recovery() || ' ' || current_setting('data_directory')"; }
 if ! state=$(read_state 2>/dev/null); then
-  host=127.0.0.1
+  find_login || exit_on_error "$login_code" "$login_errors"
   # The result is on the last line, after warnings.
   state=$(read_state 2>&1) || exit_on_error $? "$state"
   state=$(printf '%s\n' "$state" | tail -n 1)

@@ -207,6 +207,7 @@ fn member(
         }
         .map(|lsn| lsn.to_string()),
         sessions: server.count_sessions(),
+        connections: server.connections(),
         system_id: server.system_identifier.clone(),
         data_directory: server.settings.data_directory.clone(),
         // initdb puts its time into the upper half.
@@ -224,6 +225,12 @@ fn member(
         member.lag = Some(lag(server, primary, &receiving, row));
         member.replication = replication(server, &receiving, row);
         member.receiving = Some(receiving);
+        let fork = primary
+            .as_ref()
+            .ok()
+            .and_then(|primary| primary.fork_from(server));
+        let is_past_fork = fork.is_some() && server.wal_end().or(server.replay_lsn) > fork;
+        member.awaits_delay = server.awaits_delay() && !is_past_fork;
         member.source.clone_from(&server.primary_host);
         member.sync = primary.as_ref().ok().and_then(|_| sync_state(row, sync));
     }
@@ -434,7 +441,7 @@ fn find_replication_row<'s>(
 
 /// Whether a row of `pg_stat_replication` is a standby, not a backup, WAL archiver or logical
 /// decoder.
-fn is_member(server: &Server, row: &Standby) -> bool {
+pub(super) fn is_member(server: &Server, row: &Standby) -> bool {
     let client = row
         .application_name
         .as_deref()
@@ -502,7 +509,7 @@ fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> 
 
 /// Returns the standby's name as its upstream reports it; a standby without a configured name is
 /// shown by its address.
-fn display_name(row: &Standby) -> String {
+pub(super) fn display_name(row: &Standby) -> String {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or("local socket");
     if name.is_empty() || name == DEFAULT_APPLICATION_NAME {
@@ -513,7 +520,11 @@ fn display_name(row: &Standby) -> String {
 }
 
 /// Finds the member that a slot retains WAL for: the one that uses it, else the one of its name.
-fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &ProbedPods<'_>) -> Option<PodName> {
+pub(super) fn slot_consumer(
+    row: &SlotRow,
+    server: &Server,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<PodName> {
     if row.slot_type != "physical" {
         return None;
     }

@@ -1,9 +1,13 @@
 # Functions for changes. Warnings of the client are on stderr, and its replies on stdout.
-if ! pong=$(cli PING); then again; fi
+case ${pong-} in
+  *PONG) ;;
+  *) pong=$(cli PING) || again ;;
+esac
 case $pong in
   *PONG) ;;
   *) exit_on_error 0 "$pong" ;;
 esac
+if [ "$server_kind" = server ]; then inspect_server "$(query_server)"; fi
 # Sends a command whose reply must be OK. If the connection is lost, it is unknown whether it was received.
 expect_ok() {
   reply=$(cli "$@")
@@ -12,12 +16,26 @@ expect_ok() {
     *) failed "$*: $reply" ;;
   esac
 }
+# Keeps the settings of the start, without passwords, if nobody has changed any. After the first
+# CONFIG SET, a value from an argument could not be distinguished from a change in memory.
+record_start() {
+  if [ -e "$state.start" ] || may_have_run 'config|set'; then return; fi
+  start_settings=$(cli --no-raw "$config" GET '*' </dev/null) || again "its settings could not be read"
+  printf '%s\n' "$start_settings" | as_settings | while read -r name value; do
+    case $name in *pass | *auth) ;; *) printf '%s\n' "$name $value" ;; esac
+  done >"$state.new" || return 0
+  mv "$state.new" "$state.start"
+}
+# The error does not show the name of a renamed CONFIG, which is a secret.
+set_setting() {
+  [ -n "$config" ] || failed "$1 cannot be set without the command CONFIG"
+  record_start
+  reply=$(cli "$config" SET "$1" "$2")
+  [ "$reply" = OK ] || failed "CONFIG SET $1 $2: $reply"
+}
 # Sets $file to the configuration file of this server. Fails if it has none.
 find_config() {
-  file=$(cli INFO server)
-  case $file in *config_file:*) ;; *) again "its configuration file is unknown" ;; esac
-  file=${file#*config_file:}
-  file=${file%%[![:print:]]*}
+  file=$own_file
   [ -n "$file" ]
 }
 # Keeps the lines of $file that the function $keeps_line accepts, and appends the line $new_line, if
@@ -36,28 +54,57 @@ edit_config() {
 }
 # CONFIG REWRITE appends the passwords from the arguments, and those in the file would win over new ones. This line marks what it appends.
 config_end='# kubectl-stateful: CONFIG REWRITE follows'
-is_no_mark() { [ "$1" != "$config_end" ]; }
-is_no_appended_credential() {
-  case $is_appended:$1 in
-    *:"$config_end") is_appended=yes && return 1 ;;
-    'yes:requirepass '* | 'yes:masterauth '* | 'yes:masteruser '* | 'yes:primaryauth '* | 'yes:primaryuser '* | 'yes:user '*) return 1 ;;
+# It also writes all users over the lines of the declared ones, in another order. These comments keep the declarations.
+kept_user='# kubectl-stateful keeps: '
+is_no_mark() {
+  case $1 in
+    "$config_end" | "$kept_user"*) return 1 ;;
+    'user '*) printf '%s\n' "$kept_user$1" || failed ;;
   esac
 }
+is_no_appended_credential() {
+  case $1 in
+    "$config_end") is_appended=yes ;;
+    "$kept_user"*) printf '%s\n' "${1#"$kept_user"}" || failed ;;
+    'user '*) ;;
+    'requirepass '* | 'masterauth '* | 'masteruser '* | 'primaryauth '* | 'primaryuser '*) [ -n "$is_appended" ] || return 0 ;;
+    *) return 0 ;;
+  esac
+  return 1
+}
 mark_config() { edit_config is_no_mark "$config_end"; }
-remove_appended_credentials() { edit_config is_no_appended_credential; }
+remove_appended_credentials() {
+  case $(cat "$file") in *"$config_end"*) edit_config is_no_appended_credential ;; esac
+}
+names_no_master() {
+  case ${1%%[[:space:]]*} in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff]) return 1 ;; esac
+}
 # Saves the configuration of a server, including its role, for the next start. A server without a configuration file cannot save it.
-# The arguments are those for another host.
+# The arguments are those for another host. Without CONFIG, only a later step on that host saves its role.
 send_rewrite() {
-  reply=$(cli "$@" CONFIG REWRITE)
+  [ -n "$config" ] || return 0
+  reply=$(cli "$@" "$config" REWRITE)
   case $reply in
-    OK | *'without a config file'* | *'Read-only file system'*) ;;
+    OK | *'without a config file'* | *'Read-only file system'* | *'unknown command'*) ;;
     *) failed "CONFIG REWRITE: $reply" ;;
   esac
 }
-# The same for this server, without its credentials.
+write_role() {
+  role_info=$(replication_info)
+  case $role_info in
+    *role:master*) edit_config names_no_master ;;
+    *master_port:*) edit_config names_no_master "replicaof $(echo "$role_info" | values_of master_host:) $(echo "$role_info" | values_of master_port:)" ;;
+    *) again "its role is unknown" ;;
+  esac
+}
+# Saves the configuration of this server without its credentials, or at least its role.
 rewrite_config() {
   # A ConfigMap cannot be written, and starts every pod alike.
   { find_config && [ -w "${file%/*}" ] && [ -w "$file" ]; } || return 0
+  if [ -z "$config" ]; then
+    write_role
+    return
+  fi
   mark_config
   send_rewrite
   remove_appended_credentials

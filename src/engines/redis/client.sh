@@ -32,42 +32,38 @@ esac
 if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
 # The redis-ha chart. Its sentinels have no password unless SENTINELAUTH is set.
 if [ -z "$password" ] && [ "$server_kind" != sentinel ]; then password=$(env_or_file AUTH); fi
-unset REDISCLI_AUTH VALKEYCLI_AUTH
-if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
-# Do not leave clients behind if the server hangs.
-with_timeout='' host=''
-if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
-if [ "$encrypted" = yes ]; then
-  authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
-  certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
-  key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
-  cli() { $with_timeout "$client" ${host:+-h "$host"} --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
-else
-  cli() { $with_timeout "$client" ${host:+-h "$host"} -p "$port" "$@"; }
-fi
-# Prints the last value of the directive $1 in the server's configuration. The server overwrites its command line with the path.
-configured() {
-  found=
-  for file in /*/redis.conf /*/valkey.conf /*/*/redis.conf /*/*/valkey.conf /usr/local/etc/*/redis.conf /usr/local/etc/*/valkey.conf; do
-    if [ ! -r "$file" ]; then continue; fi
-    while read -r name value || [ -n "$name" ]; do
-      if [ "$name" = "$1" ]; then found=$value; fi
-    done <"$file"
-  done
-  case $found in \"*\" | \'*\') found=${found#?} && found=${found%?} ;; esac
-  printf '%s\n' "$found"
+# Makes `cli` log in as the user $1, or as the default one, with the password $2.
+log_in_as() {
+  login=$1
+  unset REDISCLI_AUTH VALKEYCLI_AUTH
+  if [ -n "$2" ]; then export REDISCLI_AUTH="$2" VALKEYCLI_AUTH="$2"; fi
 }
-if [ -z "$password" ] && [ "$server_kind" != sentinel ]; then
-  password=$(configured requirepass)
-  # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user.
-  case $password$(configured masteruser) in '' | default) password=${password:-$(configured masterauth)} ;; esac
-  if [ -n "$password" ]; then
-    case $(cli PING 2>&1 </dev/null) in
-      *NOAUTH*) export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password" ;;
-      *) password= ;;
-    esac
+log_in_as '' "$password"
+# Do not leave clients behind if the server hangs.
+with_timeout='' host='' socket='' directives=''
+if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
+use_tls() {
+  encrypted=yes
+  tls_authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
+  tls_certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
+  tls_key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
+  tls_authority=${tls_authority:-$(configured tls-ca-cert-file || true)}
+  tls_certificate=${tls_certificate:-$(configured tls-client-cert-file || configured tls-cert-file || true)}
+  tls_key=${tls_key:-$(configured tls-client-key-file || configured tls-key-file || true)}
+}
+if [ "$encrypted" = yes ]; then use_tls; fi
+# A command for another server must begin with -h.
+cli() {
+  if [ -n "$socket" ] && [ "${1-}" != -h ]; then
+    set -- -s "$socket" "$@"
+  else
+    set -- ${host:+-h "$host"} -p "$port" "$@"
+    if [ "$encrypted" = yes ]; then
+      set -- --tls ${tls_authority:+--cacert "$tls_authority"} ${tls_certificate:+--cert "$tls_certificate"} ${tls_key:+--key "$tls_key"} "$@"
+    fi
   fi
-fi
+  $with_timeout "$client" ${login:+--user "$login"} "$@"
+}
 # Prints the output, or fails if it is empty or an authentication error: the client exits with 0 in both cases.
 print_reply() {
   case $1 in

@@ -94,8 +94,18 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     })
 }
 
-/// A master that refuses writes because it has too few replicas.
+/// A master that refuses writes because it has too few replicas, or is fenced.
 fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
+    if server.is_paused {
+        let why = "a switchover has paused them: `resume` or `undo` ends it";
+        return Some(pod_finding(
+            Severity::Critical,
+            Code::MinReplicasUnmet,
+            probed,
+            "blocks all writes (CLIENT PAUSE)",
+            why,
+        ));
+    }
     let required = server
         .min_replicas
         .value()
@@ -233,10 +243,17 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
     let is_stale =
         !super::former_pods::forget(probed_pods, super::former_pods::Former::Listed).is_empty();
     if let (true, [master]) = (is_stale, masters.as_slice()) {
-        let (predicate, why) = (
-            "has sentinels that still list former pods",
-            "they count them in every vote, and wait for them in a failover",
-        );
+        let has_duplicates = probed_pods
+            .iter()
+            .filter_map(|probed| probed.sentinel_views()?.as_ref().ok())
+            .flatten()
+            .any(|view| view.duplicate_entries(probed_pods) > 0);
+        let mut predicate = "has sentinels that still list former pods";
+        let mut why = "they count them in every vote, and wait for them in a failover";
+        if has_duplicates {
+            predicate = "has sentinels that list a member twice";
+            why = "a failover to that member makes it a replica of itself, and writes stay down";
+        }
         let repair = Request::Promote {
             database: workload.name(),
             to: Some(master.pod.name()),

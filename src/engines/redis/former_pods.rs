@@ -1,5 +1,6 @@
 //! Sentinels never forget a replica or another sentinel, and a new pod often has another address
-//! and ID.
+//! and ID. They also take a name and an address of one server for two servers, and a failover then
+//! makes it a replica of itself.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +10,8 @@ use super::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::engine::ProbeAnswers;
 use crate::engine::condition::Condition;
 use crate::engine::removal::holds_if;
-use crate::model::Verdict;
-use crate::plan::{Effect, Process, Step, Timeout, Undo, When};
+use crate::model::{Known, Verdict};
+use crate::plan::{AppliedWhen, Effect, Process, Step, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
 const RESET_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -40,6 +41,8 @@ pub(super) enum Former<'a> {
     Listed,
     /// Also those that a restart replaces.
     Restarted,
+    /// The host by which they monitor a master that has been demoted by then.
+    Demoted(&'a str),
     /// The pod of a member that is rebuilt: its sentinel gets a new ID.
     Rebuilt(&'a str),
     /// The members that have been removed by then.
@@ -73,7 +76,9 @@ pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<St
         .count();
     let reset = |probed: &ProbedPod<'_>| {
         let views = probed.sentinel_views()?.as_ref().ok()?;
-        let is_stale = views.iter().any(|view| view.stale_entries(probed_pods) > 0);
+        let is_stale = views.iter().any(|view| {
+            view.stale_entries(probed_pods) > 0 || view.duplicate_entries(probed_pods) > 0
+        });
         let view = views
             .first()
             .filter(|_| is_stale || !matches!(former, Former::Listed))?;
@@ -85,6 +90,7 @@ pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<St
         };
         let [replicas, others] =
             [&view.replicas, &view.others].map(|list| list.iter().filter(is_current).count());
+        let replicas = replicas.saturating_sub(view.duplicate_entries(probed_pods));
         let (pod, name, sentinel) = (probed.name(), view.name.clone(), probed.sentinel_name());
         let most = format!(
             "{} {}",
@@ -108,26 +114,79 @@ pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<St
         } else {
             "the sentinels".to_owned()
         };
+        let what = if let Former::Demoted(member) = former {
+            format!("the second address of {member}")
+        } else {
+            "former pods".to_owned()
+        };
         let effect = Effect::Poll {
             pod,
             container,
             operation,
-            description: format!("make {who} forget former pods (SENTINEL RESET {name})"),
+            description: format!("make {who} forget {what} (SENTINEL RESET {name})"),
         };
         let undo = Undo::NotNeeded {
             why: "sentinels find the members by themselves".to_owned(),
         };
-        Some(Step {
+        let mut step = Step {
             when: When::UnlessApplied,
             requires: vec![is_complete],
             ..Step::observed(effect, is_exact, undo, RESET_TIMEOUT)
-        })
+        };
+        if let Former::Demoted(_) = former {
+            // The second entry appears only with the next refresh, so the list may still look
+            // right.
+            step.when = When::Always;
+            step.applied_when = AppliedWhen::Idempotent;
+        }
+        Some(step)
     };
     distinct_views(probed_pods)
         .into_iter()
         .filter(|probed| stays(probed))
         .filter_map(reset)
         .collect()
+}
+
+/// Plans the reset after a switchover, if the sentinels would then list the old master twice: by
+/// the host that they monitor now, and by the one that it announces as a replica.
+pub(super) fn forget_demoted(probed_pods: &ProbedPods<'_>, master: &str) -> Vec<Step> {
+    let Some(demoted) = probed_pods.named(master) else {
+        return Vec::new();
+    };
+    let changes_host = |view: &MonitoredMaster| {
+        host_as_replica(demoted, view, probed_pods).is_some_and(|host| host != view.master.host)
+    };
+    for probed in probed_pods {
+        if let Some(Ok(views)) = probed.sentinel_views()
+            && views.iter().any(changes_host)
+        {
+            return forget(probed_pods, Former::Demoted(master));
+        }
+    }
+    Vec::new()
+}
+
+/// The host under which a sentinel would find a master once that is a replica.
+fn host_as_replica<'p>(
+    master: &'p ProbedPod<'_>,
+    view: &MonitoredMaster,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<&'p str> {
+    // Without `announce-hostnames`, it lists addresses even if the members announce names.
+    let is_pod_address = |replica: &Address| {
+        probed_pods
+            .iter()
+            .any(|probed| probed.pod.ip.as_ref() == Some(&replica.host))
+    };
+    if view.replicas.iter().any(is_pod_address) {
+        return master.pod.ip.as_deref();
+    }
+    match &master.server()?.announced_host {
+        Known::Value(host) if host.is_empty() => master.pod.ip.as_deref(),
+        Known::Value(host) => Some(host.as_str()),
+        Known::Unknown(_) => None,
+    }
 }
 
 /// The checks of what the sentinels of a pod list for the master of a `name`.

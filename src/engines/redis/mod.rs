@@ -1,18 +1,21 @@
 //! Redis and Valkey: a master with replicas, with or without Sentinel, and Redis Cluster.
 //!
-//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster
+//! One probe per server: `INFO`, some settings, and the nodes of a cluster
 //! (`probe.sh`); another one per sentinel (`probe-sentinel.sh`). Roles come from the servers;
 //! sentinels only add whether a failover is possible. `tests/data/redis` was recorded from Redis
 //! 7.0.15 and Valkey 8.1.
 
 mod cluster;
 mod cluster_removal;
+mod configuration;
+mod consumers;
 mod findings;
 mod former_pods;
 mod info;
 mod nodes;
 mod objections;
 mod operations;
+mod persistence;
 mod probe;
 mod promotion;
 mod recognise;
@@ -35,10 +38,18 @@ use crate::engine::{
 pub(crate) use probe::has_withheld_password;
 pub(crate) use recognise::runs_sentinel;
 
+/// The beginning of every script that connects to a server or a sentinel.
+const CLIENT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("files.sh"),
+    include_str!("client.sh"),
+    include_str!("connect.sh")
+);
+
 /// The script of `exec`.
 const CONSOLE: &[&str] = &[
-    include_str!("../env_or_file.sh"),
-    include_str!("client.sh"),
+    include_str!("../../engine/lines.sh"),
+    CLIENT,
     include_str!("console.sh"),
 ];
 
@@ -58,8 +69,11 @@ pub(super) const ENGINE: Engine = Engine {
         judge::<promotion::PromotionCheck>,
     ],
     resync: Resync::Verified(resync::rebuild),
+    configurator: Some(configuration::CONFIGURATOR),
     restart: Restart {
+        maintenance: persistence::before_stop,
         risk: resync::restart_risk,
+        member_notes: consumers::restart_notes,
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
@@ -81,6 +95,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..operations::OPERATIONS
     },
     copies: Copies {
+        resync_empty_replica: true,
         follow_empty: FollowEmpty::Primary,
         ..Copies::USUAL
     },

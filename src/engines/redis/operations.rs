@@ -1,5 +1,6 @@
 //! The commands that change a server or a sentinel, or whose output another command reads.
 
+use super::CLIENT;
 use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
@@ -14,7 +15,21 @@ operations! {
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)
-        => |args| server(include_str!("promotion/test-connection.sh"), args);
+        => |args| after_login(include_str!("promotion/test-connection.sh"), args);
+    TEST_LOGIN = "redis.test-login" (Host, Number)
+        => |args| after_login(include_str!("promotion/test-login.sh"), args);
+    EXPORT_CONFIGURATION = "redis.export-configuration" (Word) [Word]
+        => |args| with_entries(include_str!("configuration/export.sh"), args);
+    IMPORT_CONFIGURATION = "redis.import-configuration" (Word) [Word]
+        => |args| with_entries(include_str!("configuration/import.sh"), args);
+    REVERT_CONFIGURATION = "redis.revert-configuration" ()
+        => |args| with_entries(include_str!("configuration/revert.sh"), args);
+    DISCARD_CONFIGURATION = "redis.discard-configuration" ()
+        => |args| server(include_str!("configuration/discard.sh"), args);
+    SAVE_CONFIGURATION = "redis.save-configuration" (Word) [Word]
+        => |args| with_entries(include_str!("configuration/save.sh"), args);
+    RESTORE_CONFIGURATION = "redis.restore-configuration" ()
+        => |args| with_entries(include_str!("configuration/restore.sh"), args);
     MARK_CONFIG = "redis.mark-config" ()
         => |args| server(include_str!("promotion/mark-config.sh"), args);
     CLEAN_CONFIG = "redis.clean-config" ()
@@ -59,6 +74,9 @@ operations! {
         => |args| server(include_str!("promotion/prepare-files.sh"), args);
     SAVE_SNAPSHOT = "redis.save-snapshot" ()
         => |args| server(include_str!("promotion/save-snapshot.sh"), args);
+    WRITE_AOF = "redis.write-aof" () => |args| server(include_str!("promotion/write-aof.sh"), args);
+    SAVE_AT_SHUTDOWN = "redis.save-at-shutdown" ()
+        => |args| server(include_str!("save-at-shutdown.sh"), args);
     SET_MASTER = "redis.set-master" (Host, Number)
         => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
     UNSET_MASTER = "redis.unset-master" ()
@@ -95,13 +113,28 @@ operations! {
         => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
 }
 
-pub(super) const PIPES: &[(Definition, Definition)] =
-    &[(ROLE, CONFIGURE_REPLICA), (SHOW_CONFIG, SEED_CONFIG)];
+pub(super) const PIPES: &[(Definition, Definition)] = &[
+    (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
+    (ROLE, CONFIGURE_REPLICA),
+    (SHOW_CONFIG, SEED_CONFIG),
+];
 
 pub(super) const CLEANUPS: &[Definition] = &[SET_PRIORITY, UNFENCE];
 
 fn server(text: &str, args: &[&str]) -> Vec<String> {
     script(text, "server", args)
+}
+
+fn after_login(text: &str, args: &[&str]) -> Vec<String> {
+    server(&[include_str!("promotion/login.sh"), text].concat(), args)
+}
+
+fn with_entries(text: &str, args: &[&str]) -> Vec<String> {
+    let functions = concat!(
+        include_str!("configuration/tables.sh"),
+        include_str!("configuration/values.sh")
+    );
+    server(&[functions, text].concat(), args)
 }
 
 /// A script in the container of a server, for the sentinels in other pods.
@@ -123,10 +156,11 @@ fn sentinel(text: &str, args: &[&str]) -> Vec<String> {
 }
 
 fn script(text: &str, process: &str, args: &[&str]) -> Vec<String> {
-    let client = concat!(
-        include_str!("../env_or_file.sh"),
-        include_str!("client.sh"),
-        include_str!("change.sh")
-    );
-    change_argv(&[client, text].concat(), &[&[process], args].concat())
+    let parts = [
+        CLIENT,
+        include_str!("settings.sh"),
+        include_str!("change.sh"),
+        text,
+    ];
+    change_argv(&parts.concat(), &[&[process], args].concat())
 }

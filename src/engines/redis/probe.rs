@@ -1,7 +1,7 @@
 //! The probes of the server and of the sentinel in the same pod.
 
 use super::info::parts;
-use super::recognise;
+use super::{CLIENT, recognise};
 use crate::engine::script::probe_argv;
 use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput};
 
@@ -13,17 +13,15 @@ pub(super) const SENTINEL_ID: &str = "redis-sentinel";
 
 /// Queries the server.
 const SERVER_SCRIPT: &str = concat!(
-    include_str!("../env_or_file.sh"),
-    include_str!("client.sh"),
     include_str!("../recipients.sh"),
     include_str!("sentinels.sh"),
+    include_str!("settings.sh"),
+    include_str!("next-start.sh"),
     include_str!("probe.sh")
 );
 
 /// Queries the sentinel.
 const SENTINEL_SCRIPT: &str = concat!(
-    include_str!("../env_or_file.sh"),
-    include_str!("client.sh"),
     include_str!("../recipients.sh"),
     include_str!("sentinels.sh"),
     include_str!("probe-sentinel.sh")
@@ -39,12 +37,12 @@ pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
     let server = Probe {
         id: ID,
         container: container.clone(),
-        argv: probe_argv(SERVER_SCRIPT, arguments),
+        argv: probe_argv(&[CLIENT, SERVER_SCRIPT].concat(), arguments),
     };
     let sentinel = recognise::sentinel(pod).map(|container| Probe {
         id: SENTINEL_ID,
         container,
-        argv: probe_argv(SENTINEL_SCRIPT, &["sentinel"]),
+        argv: probe_argv(&[CLIENT, SENTINEL_SCRIPT].concat(), &["sentinel"]),
     });
     std::iter::once(server).chain(sentinel).collect()
 }

@@ -1,19 +1,38 @@
-# Prints the status of the server over one connection, each answer after `== NAME`, and `== end`
+# Prints the status of the server, each answer after `== NAME`, and `== end`
 # last. Changes nothing.
 scope=${1-}
 
-answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 'INFO replication' \
-  'ECHO "== persistence"' 'INFO persistence' 'ECHO "== save"' 'CONFIG GET save' 'ECHO "== appendonly"' \
-  'CONFIG GET appendonly' 'ECHO "== min-replicas"' 'CONFIG GET min-replicas-to-write' 'ECHO "== keys"' DBSIZE \
-  'ECHO "== memory"' 'INFO memory' 'ECHO "== announced"' 'CONFIG GET replica-announce-ip' \
-  'ECHO "== dir"' 'CONFIG GET dir' 'ECHO "== dbfilename"' 'CONFIG GET dbfilename' 'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | cli) || exit
+case $pong in *'max number of clients'*) failed 'ERR max number of clients reached' ;; esac
+answer=$(query_server) || exit
+print_reply "$answer" >/dev/null
+inspect_server "$answer"
+print_commands() {
+  printf 'ECHO "== %s"\n%s\n' server 'INFO server' replication 'INFO replication' persistence 'INFO persistence' \
+    keys DBSIZE memory 'INFO memory' connections 'INFO clients' cluster 'CLUSTER INFO' nodes 'CLUSTER NODES'
+  [ -n "$config" ] || return 0
+  printf 'ECHO "== %s"\n%s\n' save "$config GET save" min-replicas "$config GET min-replicas-to-write" \
+    announced "$config GET replica-announce-ip" dbfilename "$config GET dbfilename"
+}
+answer=$(print_commands | cli) || exit
 print_reply "$answer"
 if [ -n "$password" ]; then printf '== login\nyes\n'; fi
-# Since 7.0 the statistics tell CONFIG SET from CONFIG GET.
-case $(cli INFO commandstats) in
-  *'cmdstat_config|set:'*) printf '== reconfigured\nyes\n' ;;
-  *'cmdstat_config|get:'*) printf '== reconfigured\nno\n' ;;
-esac
+case $answer in *aof_enabled:1*) appendonly=yes ;; *) appendonly=no ;; esac
+print_setting() { printf '== %s\n%s\n%s\n' "$1" "$1" "$2"; }
+print_setting appendonly "$appendonly"
+print_setting dir "$directory"
+if [ -z "$config" ]; then
+  printf '== without-config\nyes\n'
+  if [ -e "$state.paused" ]; then printf '== paused\nyes\n'; fi
+  if value=$(configured save); then print_setting save "$value"; fi
+  if value=$(configured replica-announce-ip slave-announce-ip); then print_setting announced "$value"; fi
+  print_setting dbfilename "$(configured dbfilename || echo dump.rdb)"
+  # A server counts its good replicas only if writes need some.
+  case $answer in
+    *min_slaves_good_slaves:*) if value=$(configured min-replicas-to-write min-slaves-to-write); then print_setting min-replicas "$value"; fi ;;
+    *) print_setting min-replicas 0 ;;
+  esac
+fi
+printf '== next-start\n%s\n' "$(next_start)"
 clients=$(cli CLIENT LIST) || exit
 # Whether the user of the line $1 of CLIENT LIST is not the default one, and may change the role of
 # this server. Before Redis 7.0 its permissions are unknown, which counts as yes.
@@ -49,14 +68,12 @@ case $clients in
   *) printf '== clients\n%s\n== sentinels\n%s\n' "$clients" "$clients" ;;
 esac
 # Counts the lines of the configuration file that may make the server start as a replica.
-file=${answer#*config_file:}
-file=${file%%[![:print:]]*}
 case $answer in *role:slave*)
-  if [ -r "$file" ]; then
+  if [ -r "$own_file" ]; then
     lines=0
     while read -r name _ || [ -n "$name" ]; do
       case $name in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff] | include) lines=$((lines + 1)) ;; esac
-    done <"$file"
+    done <"$own_file"
     printf '== replicaof\n%s\n' "$lines"
   fi ;;
 esac

@@ -126,16 +126,16 @@ pub(super) fn resynced_when(
 /// they resync from it.
 pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    // Its settings may be only in memory, or its ConfigMap may have changed.
     let own = probed_pods
         .named(name.as_str())
         .filter(|probed| probed.is_master());
-    // A clean shutdown saves everything.
-    if own
-        .and_then(ProbedPod::server)
-        .is_some_and(|server| server.is_as_started && server.persists == Known::Value(true))
-    {
+    if own.is_some_and(super::persistence::survives_restart) {
         return None;
+    }
+    if let Some(server) = own.and_then(ProbedPod::server)
+        && let Known::Unknown(why) = &server.persists
+    {
+        return Some(format!("`save` of {name} is unknown ({why})"));
     }
     if own
         .and_then(ProbedPod::server)

@@ -1,6 +1,6 @@
 //! The state that a sentinel reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::info::parts;
 use super::probe;
@@ -152,6 +152,22 @@ impl MonitoredMaster {
             .chain(&self.others)
             .filter(is_stale)
             .count()
+    }
+
+    /// The entries for members that it lists under another host too, such as a name and an address.
+    pub(super) fn duplicate_entries(&self, probed_pods: &ProbedPods<'_>) -> usize {
+        let hosts: BTreeSet<&str> = self
+            .replicas
+            .iter()
+            .chain([&self.master])
+            .map(|address| address.host.as_str())
+            .collect();
+        let mut duplicates = 0;
+        for probed in probed_pods {
+            let entries = hosts.iter().filter(|host| probed.is_host(host)).count();
+            duplicates += entries.saturating_sub(1);
+        }
+        duplicates
     }
 
     /// Whether one of the other sentinels runs in this pod.

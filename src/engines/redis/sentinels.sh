@@ -16,8 +16,8 @@ print_sentinel() {
 # for one, and only at the address of a sentinel pod. Otherwise it sets $refusal, and fails with 1 if
 # there is no response, or with 2.
 use_sentinel() {
-  host=${1%:*} port=${1##*:} with_timeout=${with_timeout:+timeout 2}
-  unset REDISCLI_AUTH VALKEYCLI_AUTH
+  host=${1%:*} port=${1##*:} socket='' with_timeout=${with_timeout:+timeout 2}
+  log_in_as '' ''
   case $(cli PING 2>&1 </dev/null) in
     PONG) return 0 ;;
     *NOAUTH*) ;;
@@ -25,7 +25,7 @@ use_sentinel() {
   esac
   refusal='it gets no password: it is not a sentinel pod of this namespace'
   host=$(recipient "${sentinel_recipients-}" "$host") || return 2
-  if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
+  log_in_as '' "$password"
 }
 # Whether the line $1 of CLIENT LIST is a sentinel that has logged in as the default user, like this
 # script. Before its login, a client has that user too and can set its name, but cannot subscribe.

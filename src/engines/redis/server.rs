@@ -6,7 +6,7 @@ use super::info::{Info, parts};
 use super::nodes::Nodes;
 use super::probe;
 use crate::engine::answer::{self, quoted};
-use crate::model::{Known, Pod, ProbeOutput};
+use crate::model::{Connections, Known, Pod, ProbeOutput};
 
 /// The state of one server. Role and replication are always present; every other value may be
 /// unknown.
@@ -59,20 +59,45 @@ pub(super) struct Server {
     pub(super) failed_to_write: Option<&'static str>,
     /// Number of client connections.
     pub(super) clients: Known<u32>,
+    pub(super) connections: Option<Connections>,
     /// The lines of its configuration file that may name a master. Reported by replicas only.
     pub(super) replicaof_lines: Known<u32>,
     /// The number of sentinels that are connected to it.
     pub(super) sentinels: Known<u32>,
     /// The path of its snapshot. The append-only file is beside it.
     pub(super) snapshot: Known<String>,
-    /// Whether it is known to run with the settings of its start: nobody has sent `CONFIG SET`.
-    pub(super) is_as_started: bool,
+    pub(super) next_start: NextStart,
+    /// Whether the scripts can use the command `CONFIG`, perhaps under another name.
+    pub(super) has_config: bool,
+    /// Whether `fence.sh` has paused its writes, because it has no `CONFIG`.
+    pub(super) is_paused: bool,
     /// Number of keys.
     pub(super) keys: Known<u64>,
     /// The cluster state that it reports.
     pub(super) state: Known<State>,
     /// The cluster nodes that it lists.
     pub(super) nodes: Known<Nodes>,
+}
+
+/// The data that a server loads at its next start, whose settings may differ from the present ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NextStart {
+    /// The files that it writes now.
+    Same,
+    /// Its snapshot or its append-only file.
+    Either,
+    /// Perhaps files at another path.
+    Unknown,
+}
+
+impl NextStart {
+    fn of(parts: &BTreeMap<&str, &str>) -> Self {
+        match parts.get("next-start").copied() {
+            Some("same") => Self::Same,
+            Some("either") => Self::Either,
+            Some(_) | None => Self::Unknown,
+        }
+    }
 }
 
 /// The product and its version.
@@ -214,18 +239,14 @@ impl Server {
             }),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
+            connections: connections(&info("connections"), &replication),
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
             keys: number(parts, "keys"),
-            is_as_started: parts.get("reconfigured") == Some(&"no"),
-            snapshot: match ["dir", "dbfilename"]
-                .map(|name| setting(parts, name, |value| Some(value.to_owned())))
-            {
-                [Known::Value(directory), Known::Value(name)] => {
-                    Known::Value(format!("{directory}/{name}"))
-                }
-                [Known::Unknown(why), _] | [_, Known::Unknown(why)] => Known::Unknown(why),
-            },
+            next_start: NextStart::of(parts),
+            has_config: !parts.contains_key("without-config"),
+            is_paused: parts.contains_key("paused"),
+            snapshot: snapshot_path(parts),
             state: parse_section(cluster("cluster"), State::of),
             nodes: parse_section(cluster("nodes"), Nodes::read),
             upstream,
@@ -350,6 +371,9 @@ fn setting<T>(
     name: &str,
     read: impl Fn(&str) -> Option<T>,
 ) -> Known<T> {
+    if parts.contains_key("without-config") && !parts.contains_key(name) {
+        return Known::unknown("CONFIG is disabled: add this setting to the configuration file");
+    }
     parse_section(section(parts, name), |text| {
         // An empty value leaves only the name of the setting; an error message contains blanks.
         let (key, value) = text.split_once('\n').unwrap_or((text, ""));
@@ -360,6 +384,30 @@ fn setting<T>(
         };
         value.ok_or_else(|| quoted(text))
     })
+}
+
+/// Replicas and the cluster bus count towards `maxclients` too, but not as clients.
+fn connections(clients: &Info<'_>, replication: &Info<'_>) -> Option<Connections> {
+    let with_probe: u32 = clients.number("connected_clients")?;
+    let replicas: u32 = replication.number("connected_slaves").unwrap_or_default();
+    let bus: u32 = clients.number("cluster_connections").unwrap_or_default();
+    Some(Connections {
+        used: with_probe
+            .saturating_sub(1)
+            .saturating_add(replicas)
+            .saturating_add(bus),
+        limit: clients.number("maxclients")?,
+        setting: "maxclients",
+    })
+}
+
+fn snapshot_path(parts: &BTreeMap<&str, &str>) -> Known<String> {
+    match ["dir", "dbfilename"].map(|name| setting(parts, name, |value| Some(value.to_owned()))) {
+        [Known::Value(directory), Known::Value(name)] => {
+            Known::Value(format!("{directory}/{name}"))
+        }
+        [Known::Unknown(why), _] | [_, Known::Unknown(why)] => Known::Unknown(why),
+    }
 }
 
 /// Whether the server persists its data: in an append-only file or in snapshots.

@@ -213,6 +213,7 @@ pub(super) fn base_member(
     });
     let mut member = Member {
         sessions,
+        connections: server.connections,
         position: Some(server.offset.to_string()),
         is_empty: server.keys == Known::Value(0),
         followers: Some(

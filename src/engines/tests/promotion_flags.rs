@@ -50,6 +50,7 @@ fn an_order_that_the_engine_cannot_take_is_refused() {
         assert_eq!(
             case.changes_plan("--wait-for-restart", |plan| plan
                 .summary
+                .clients
                 .contains("a few seconds")),
             always,
             "{engine}"
@@ -170,7 +171,9 @@ const FLAGS: [(&str, Flag); 9] = [
 fn wait_for_restart(mut case: Case, path: SwitchoverPath, word: &str) -> &'static str {
     case.request.path = path;
     case.changes_plan("--wait-for-restart", |plan| {
-        plan.summary.contains(&format!("--wait-for-restart {word}"))
+        plan.summary
+            .clients
+            .contains(&format!("--wait-for-restart {word}"))
     })
 }
 
@@ -291,7 +294,9 @@ impl Case {
         if let Err(again) = self.clone().without(flag).plan() {
             panic!("no plan without {flag}: {again:?}");
         }
-        if advises_to_omit(refusal, flag) {
+        let advises_repair =
+            flag == "--failover" && has_fix(refusal, "promote the member that has all data");
+        if advises_to_omit(refusal, flag) || advises_repair {
             return "refused";
         }
         // Peers have no primary that could fail. Their fix names a whole command instead of a flag.

@@ -70,8 +70,16 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
     for engine in ENGINES {
         let mut probes = engine.probes(&workload, &pod, &container);
         probes.extend(engine.log_probe(&container));
+        probes.extend(engine.precondition_probe(&container));
         for probe in probes {
             commands.push((format!("{}.probe-{}", engine.name, probe.id), probe.argv));
+        }
+        if let Some(configurator) = &engine.configurator {
+            let script = (configurator.script)(&workload, &container);
+            commands.push((
+                format!("{}.configuration", engine.name),
+                probe_argv(&script, &[]),
+            ));
         }
         if let Some(console) = (engine.console)(&workload, &container, &["word"]) {
             commands.push((format!("{}.console", engine.name), console));

@@ -58,11 +58,7 @@ async fn is_proven(
             Ok(!node.taints().iter().any(is_out_of_service)
                 || ownership.may_change(&node, change).await?)
         }
-        NodeUse::Change
-        | NodeUse::OutOfService
-        | NodeUse::Return
-        | NodeUse::Schedule
-        | NodeUse::Reserve
+        NodeUse::Change | NodeUse::OutOfService | NodeUse::Schedule | NodeUse::Reserve
             if ownership.may_run_on(name).await? =>
         {
             Ok(true)
@@ -79,6 +75,7 @@ async fn is_proven(
             .taints()
             .iter()
             .any(is_out_of_service)),
+        NodeUse::Return if ownership.may_return_to(name).await? => Ok(true),
         NodeUse::Uncordon | NodeUse::Return => {
             let node = nodes.get(name).await?;
             Ok(!node.is_cordoned() || ownership.may_change(&node, NodeChange::Uncordon).await?)

@@ -11,8 +11,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
 
 use super::rollout::{self, require_observed};
-use super::{StageProgress, recreate, remove, statefulset};
-use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
+use super::{StageProgress, recreate, statefulset};
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::model::{ContainerName, PodName, REVISION_LABEL, is_same_quantity};
 use crate::phrase::{Quote, quantity, text};
 use crate::plan::{Plan, ResizeEffect, Resources, WorkloadRef};
@@ -207,22 +207,7 @@ async fn resize_template(
         return Err(changed());
     }
 
-    // This program must not stay a field manager of the template: the next server-side apply with
-    // other values would report a conflict.
-    // <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
-    let mut managed_fields = found.json()["metadata"]["managedFields"].clone();
-    let mut own = managed_fields
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-        .filter(|entry| entry["manager"] == MANAGER);
-    if own.any(|entry| remove(entry, "/fieldsV1/f:spec", "f:template").is_some()) {
-        sets.patch_unchanged(
-            &found,
-            json!({"metadata": {"managedFields": managed_fields}}),
-        )
-        .await?;
-    }
+    statefulset::disown(cluster, set, "template", mode).await;
 
     let revision = found.update_revision();
     let revisions = rollout::revisions(cluster, set).await?;

@@ -77,8 +77,11 @@ pub(in crate::execute) async fn hold(
     statefulset::api(cluster, set)
         .with_mode(mode)
         .patch_unchanged(&found, patch)
-        .await
-        .map(drop)
+        .await?;
+    if !held {
+        statefulset::disown(cluster, set, "updateStrategy", mode).await;
+    }
+    Ok(())
 }
 
 /// Replaces the template of a StatefulSet with that of its revision `to`.
@@ -115,8 +118,9 @@ pub(in crate::execute) async fn set_template(
     statefulset::api(cluster, set)
         .with_mode(mode)
         .patch_json(found.name(), &patch)
-        .await
-        .map(drop)
+        .await?;
+    statefulset::disown(cluster, set, "template", mode).await;
+    Ok(())
 }
 
 pub(crate) async fn revisions(

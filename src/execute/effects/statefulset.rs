@@ -2,11 +2,15 @@
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, Pod};
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::remove;
 use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stored};
 use crate::phrase::text;
 use crate::plan::{Plan, WorkloadRef};
+
+/// The controller updates the status several times after a change, and each update outdates a read.
+const DISOWN_ATTEMPTS: usize = 10;
 
 pub(super) fn api<'c>(cluster: &'c Cluster, set: &WorkloadRef) -> Api<'c, StatefulSet> {
     cluster.namespaced(&set.namespace)
@@ -51,7 +55,56 @@ pub(in crate::execute) async fn scale(
     }
 
     let patch = json!({"metadata": {"resourceVersion": scale.version()}, "spec": {"replicas": to}});
-    sets.patch_scale(name, &patch).await.map(drop)
+    sets.patch_scale(name, &patch).await?;
+    disown(cluster, set, "replicas", mode).await;
+    Ok(())
+}
+
+/// Removes this program from the managers of a field of the spec. Otherwise every later server-side
+/// apply of another value would fail, such as an upgrade by Helm 4.
+/// <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
+///
+/// The field has its new value already, so a failure here is only a warning.
+pub(super) async fn disown(cluster: &Cluster, set: &WorkloadRef, field: &str, mode: RequestMode) {
+    if mode == RequestMode::DryRun {
+        return;
+    }
+    let mut result = try_disown(cluster, set, field).await;
+    for _ in 1..DISOWN_ATTEMPTS {
+        if !matches!(result, Err(ClusterError::Outdated(_))) {
+            break;
+        }
+        result = try_disown(cluster, set, field).await;
+    }
+    if let Err(error) = result {
+        cluster.warn(format!(
+            "{MANAGER} is still a field manager of spec.{field} of statefulset/{}, so the next \
+             Helm 4 upgrade that changes it needs --force-conflicts: {error}",
+            set.name
+        ));
+    }
+}
+
+async fn try_disown(cluster: &Cluster, set: &WorkloadRef, field: &str) -> Result<(), ClusterError> {
+    let found = read(cluster, set).await?;
+    if let Some(managers) = managers_without(found.json(), field) {
+        let patch = json!({"metadata": {"managedFields": managers}});
+        api(cluster, set).patch_unchanged(&found, patch).await?;
+    }
+    Ok(())
+}
+
+/// The `managedFields` without the claim of this program to a field; `None` if it has none.
+fn managers_without(set: &Value, field: &str) -> Option<Vec<Value>> {
+    let mut entries = set["metadata"]["managedFields"].as_array()?.clone();
+    let key = format!("f:{field}");
+    let mut was_manager = false;
+    for entry in &mut entries {
+        if entry["manager"] == MANAGER {
+            was_manager |= remove(entry, "/fieldsV1/f:spec", &key).is_some();
+        }
+    }
+    was_manager.then_some(entries)
 }
 
 pub(in crate::execute) async fn annotate(

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::objects::{Objects, check_finalizers, foreign_finalizers};
 use super::remaining::{Upcoming, Weight, stops_replica};
 use crate::cluster::{Pvc, Stored};
+use crate::engines;
 use crate::execute::effects::migrate::{Side, toleration};
 use crate::execute::effects::{elements, hold};
 use crate::model::{AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule, keeper_name};
@@ -479,7 +480,12 @@ impl<'a> Needs<'a> {
     /// The connections between the members may be older than their passwords.
     fn command(&mut self) {
         self.add(Need::Untestable("commands in containers"));
-        if self.source.plan.goal.new_primary().is_some() {
+        let plan = self.source.plan;
+        let has_probe = engines::by_name(&plan.engine)
+            .is_some_and(|engine| engine.precondition_probe.is_some());
+        // Without a primary, the probe has no server to log in to.
+        let are_logins_tested = has_probe && !plan.goal.ends_outage();
+        if plan.goal.new_primary().is_some() && !are_logins_tested {
             self.add(Need::Untestable("new logins of members to each other"));
         }
     }

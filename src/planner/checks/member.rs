@@ -10,7 +10,7 @@ use crate::model::{
 };
 use crate::phrase::bytes;
 use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
-use crate::planner::{Situation, commits};
+use crate::planner::{Situation, commits, configuration, rejected_login};
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
     let node_or_any =
@@ -29,6 +29,8 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
         MemberIs::Committing => format!("{member} has the replicas that its writes need"),
+        MemberIs::ConfiguredLike { other, .. } => format!("{member} is configured like {other}"),
+        MemberIs::ConfiguredWith(_) => format!("{member} has its earlier configuration"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
     }
 }
@@ -49,6 +51,11 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
             claims: true,
             volumes: true,
             ..RequiredReads::default()
+        },
+        MemberIs::ConfiguredLike { .. } | MemberIs::ConfiguredWith(_) => RequiredReads {
+            members: true,
+            configuration: true,
+            ..pods
         },
         MemberIs::InRange => RequiredReads::default(),
         MemberIs::HeldDown => RequiredReads {
@@ -113,6 +120,10 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
         MemberIs::Committing => commits::judge(situation, member),
+        MemberIs::ConfiguredLike { other, except } => {
+            configuration::judge_like(situation, member, other, except)
+        }
+        MemberIs::ConfiguredWith(entries) => configuration::judge_with(situation, member, entries),
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
 }
@@ -355,6 +366,7 @@ fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         Known::Value(Role::Primary | Role::StandbyLeader) => {
             Verdict::not_yet(format!("{pod} runs as a primary"))
         }
+        Known::Value(Role::Replica) if topology.is_delayed(pod) => follows_with_delay(member),
         Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
         Known::Value(Role::Peer) => Verdict::Holds,
     }
@@ -380,6 +392,7 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
             has_all_copies(situation, pod)
         }
         (Some(Role::Peer), _) => is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
+        _ if rejected_login::follows_rejecting_primary(situation, pod) => Verdict::Holds,
         _ => is_in_sync(situation, pod),
     }
 }
@@ -422,6 +435,14 @@ fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         return Verdict::not_yet(format!("{pod} has clients"));
     }
     Verdict::Holds
+}
+
+/// A delayed replica never catches up.
+fn follows_with_delay(replica: &Member) -> Verdict {
+    if replica.awaits_delay || replica.receiving == Some(Known::Value(true)) {
+        return Verdict::Holds;
+    }
+    Verdict::not_yet(format!("{} receives no changes", replica.pod))
 }
 
 fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {

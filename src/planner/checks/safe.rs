@@ -36,7 +36,12 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
             usage: true,
             ..everything
         },
-        SafeTo::Promote(_) | SafeTo::Evict { .. } | SafeTo::Restart { .. } => everything,
+        // A setting that the candidate is about to get is no objection.
+        SafeTo::Promote(_) => RequiredReads {
+            configuration: true,
+            ..everything
+        },
+        SafeTo::Evict { .. } | SafeTo::Restart { .. } => everything,
         SafeTo::ContinuePromotion(_) | SafeTo::Lose { .. } => RequiredReads {
             data_loss: true,
             ..everything

@@ -14,8 +14,8 @@ use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim,
     Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
 };
-use crate::planner::Situation;
 use crate::planner::hold;
+use crate::planner::{Situation, reconnect};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -269,7 +269,7 @@ fn phases(
         swap,
         Phase {
             outage: Some(Outage::Down),
-            ..Phase::of([wait_ready])
+            ..Phase::of(reconnect::after(situation, pod, wait_ready))
         },
         Phase::of(after.into_iter().chain([step(
             Stage::Finalize,

@@ -23,6 +23,7 @@ pub(super) use fit::scheduling_conflicts;
 
 use jiff::Timestamp;
 
+use super::consumers::{self, NextLog};
 use super::objections::node_off_unconfirmed;
 use super::promote::pod_fence;
 use super::{Refusal, START_SECONDS, START_TIMEOUT, Situation};
@@ -31,8 +32,8 @@ use crate::phrase::{Text, kubectl, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef,
-    OnFailure, Outage, Phase, Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo,
-    UndoRules, VolumeChange, VolumeChoice, When,
+    OnFailure, Outage, Phase, Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Summary,
+    Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
@@ -189,7 +190,7 @@ pub fn migrate(
 
     let notes = [retained_notes, notes].concat();
     let mut plan = Plan {
-        summary,
+        summary: Summary::of_clients(summary),
         notes,
         cleanup_notes,
         confirmations,
@@ -214,6 +215,16 @@ pub fn migrate(
                 };
             }
         }
+    }
+    let next_log = if is_rebuild {
+        NextLog::Other
+    } else {
+        NextLog::Same
+    };
+    plan.caveats
+        .extend(consumers::caveats(situation, pod_name, next_log));
+    if !is_rebuild {
+        plan = super::configuration::around_restart(situation, pod_name, true, plan);
     }
     Ok(plan)
 }
@@ -387,6 +398,7 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<T
         });
     let mut notes: Vec<Text> = empty_dirs
         .chain(situation.restart_note())
+        .chain(situation.stop_notes(pod_name))
         .chain(super::outage_note(situation, &member.row.pod).map(Text::from))
         .chain(super::redundancy_note(situation, &member.row.pod))
         .collect();

@@ -13,8 +13,8 @@ use crate::phrase::{Text, agree, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When,
 };
-use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
+use crate::planner::{Situation, reconnect};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -49,7 +49,7 @@ pub(super) fn plan_out_of_service(
     }
 
     let wait = wait_reattached_step(situation, member, sole_candidate, healthy_when);
-    phases.push(Phase::of([wait]));
+    phases.push(Phase::of(reconnect::after(situation, pod_name, wait)));
     let mut notes = if already_tainted {
         vec![text!(
             "{source} already has the out-of-service taint: this plan only waits"

@@ -8,7 +8,7 @@ use super::{
 use crate::model::Node;
 use crate::phrase::{Text, list};
 use crate::plan::{self, AppliedWhen, Check, Effect, Outage, SetHas, Step, Timeout, Undo, When};
-use crate::planner::Situation;
+use crate::planner::{Situation, reconnect};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
@@ -50,7 +50,7 @@ pub(super) fn plan_reattach(
         eviction_phase(situation, member, evict),
         plan::Phase {
             outage: Some(Outage::Down),
-            ..plan::Phase::of([wait])
+            ..plan::Phase::of(reconnect::after(situation, pod_name, wait))
         },
         plan::Phase::of(after),
     ];

@@ -261,9 +261,10 @@ fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String
 }
 
 /// Whether a member is known to have only data of the others. One that is down or disconnected
-/// cannot be compared.
+/// cannot be compared, and a delayed one has data that the others have deleted.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
     crate::planner::checks::has_rejoined(situation, name) == Verdict::Holds
+        && !situation.topology.is_delayed(name)
         && unreplicated_data(situation, name).is_none()
 }
 
@@ -653,6 +654,11 @@ fn notes(
                 .into_iter()
                 .chain(restart_notes(situation, member)),
         );
+        if situation.topology.is_delayed(&member.row.pod) {
+            // These describe a member that returns with its old data and its delay.
+            let of_restart = situation.stop_notes(&member.row.pod);
+            notes.retain(|note| !of_restart.contains(note));
+        }
     }
     notes
 }

@@ -1,6 +1,6 @@
 //! The members that could replace the primary, each with the reasons against it.
 
-use super::{Method, Promote, checks, refusal, transfer};
+use super::{Method, Promote, checks, full_volume, refusal, transfer};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity, SyncState,
@@ -22,6 +22,46 @@ impl Candidate {
     pub fn is_eligible(&self) -> bool {
         self.objections.is_empty()
     }
+
+    /// Whether no fix and no override would make it eligible.
+    pub fn is_ruled_out(&self) -> bool {
+        Objection::is_dead_end(&self.objections)
+    }
+}
+
+impl Refusal {
+    /// Adds the objections to the `requested` or the best candidate to a refusal of [`candidates`]:
+    /// the user would meet them next.
+    pub fn with_candidate(
+        mut self,
+        situation: &Situation<'_>,
+        requested: Option<&PodName>,
+        request: &Promote,
+    ) -> Self {
+        // The end of any other objection may change the roles, and so the candidates.
+        let keeps_roles = |objection: &Objection| {
+            objection.can_be_overridden() || objection.rule == Rule::Rollout
+        };
+        if !self.objections.iter().all(keeps_roles) {
+            return self;
+        }
+
+        let of_best = followers(situation)
+            .into_iter()
+            .filter(|row| requested.is_none_or(|to| row.pod == *to))
+            .map(|row| {
+                request
+                    .overrides
+                    .remaining(objections(situation, &row.pod, request))
+            })
+            .min_by_key(|found| (Objection::is_dead_end(found), found.len()));
+        for objection in of_best.unwrap_or_default() {
+            if !self.objections.contains(&objection) {
+                self.objections.push(objection);
+            }
+        }
+        self
+    }
 }
 
 /// Returns all replicas, the best candidate first.
@@ -41,7 +81,10 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
             objections,
         });
     }
-    found.sort_by_key(|candidate| (!candidate.is_eligible(), rank(&candidate.row)));
+    found.sort_by_key(|candidate| {
+        let is_full = full_volume::is_full(situation, &candidate.row.pod);
+        (!candidate.is_eligible(), is_full, rank(&candidate.row))
+    });
     Ok(found)
 }
 

@@ -211,11 +211,24 @@ fn is_standby_cluster(situation: &Situation<'_>) -> bool {
         .any(|member| member.role == Known::Value(Role::StandbyLeader))
 }
 
-/// The hint for an unresponsive primary.
+/// Whether `--failover` could find a member to replace, and one to promote.
+fn may_fail_over(situation: &Situation<'_>) -> bool {
+    if situation.engine.promoter.is_none() || !situation.topology.suggests_failover() {
+        return false;
+    }
+    if situation.topology.has_lost_majority {
+        return true;
+    }
+    let failed = failed_primary::find(situation, &Promote::default());
+    !failed.is_err_and(|objection| objection.is_lasting())
+        && !candidates::followers(situation).is_empty()
+}
+
+/// The hint for a switchover without a primary.
 fn no_primary_hint(situation: &Situation<'_>) -> Text {
-    if situation.engine.promoter.is_none() {
+    if !may_fail_over(situation) {
         return text!(
-            "bring the primary back; {} shows what is wrong",
+            "{} shows why there is no primary",
             situation.command("status", "")
         );
     }

@@ -74,6 +74,14 @@ impl ClientRouting {
         clients
     }
 
+    /// Whether a step makes the Service of this name select the new primary.
+    pub(super) fn repoints(&self, name: &str) -> bool {
+        self.steps.iter().any(|step| {
+            matches!(&step.effect, Effect::SetServiceSelector { service, .. }
+                if service.name == name)
+        })
+    }
+
     /// The step of `--verify-write`: it runs in the new primary, and connects as clients do.
     pub(super) fn write_test(
         &self,

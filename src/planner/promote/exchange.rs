@@ -54,6 +54,10 @@ impl<'a> Exchange<'a> {
         let mut found = self.parts.objections_to_switchover(situation);
         found.extend(self.volumes.objections(situation, request));
         found.extend(check_next_revision(situation, &self.parts.from));
+        found.extend(role_reset::check_template_of_primary(
+            situation,
+            &self.parts.from,
+        ));
         found.extend(self.check_commits(situation));
         if let Some(primary) = situation.row_of(&self.parts.from) {
             let objections = primary.objections.iter();
@@ -241,7 +245,7 @@ impl<'a> Exchange<'a> {
             if let Some(last) = reconnect.steps.last_mut() {
                 last.ensures.push(committing);
             }
-            plan.summary += ", and its replicas are back";
+            plan.summary.clients += ", and its replicas are back";
         }
         attach.steps.extend(clients.write_test(planning, primary));
 

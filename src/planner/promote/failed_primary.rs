@@ -1,13 +1,14 @@
 //! Finds the primary that has failed, and the reasons to doubt that it is the right member.
 
 use super::clients::{no_writes_routed, pod_or_template};
+use super::repair::Repair;
 use super::{Promote, checks, fence, member_server, pod_fence};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_kubelet_silent, is_primary_label};
 use crate::engine::{FailedPrimary, MemberServer};
 use crate::model::{
     ContainerName, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Service, Verdict, is_at,
 };
-use crate::phrase::list;
+use crate::phrase::{Text, list, text};
 use crate::planner::{Situation, access};
 
 /// A server that has run for fewer seconds after a crash is expected to crash again.
@@ -35,7 +36,7 @@ pub(super) fn find(
         return Err(Rule::NoPrimary
             .permanent("all members respond, and none is the primary")
             .requirement("failover needs a primary that does not respond")
-            .fix("run `promote` without --failover: it promotes only a member that has all data"));
+            .fix(repair_hint(situation, request)));
     }
     if let [only] = unresponsive.as_slice() {
         return locate(situation, only);
@@ -56,6 +57,19 @@ pub(super) fn find(
         .unknown(format!("{} do not respond", list(&unresponsive)))
         .requirement("each of them may be the primary, or have the newest data")
         .fix(fix))
+}
+
+/// The way to a primary if no member has failed.
+fn repair_hint(situation: &Situation<'_>, request: &Promote) -> Text {
+    if let Ok(Some(repair)) = Repair::if_needed(situation, None, request)
+        && !Objection::is_dead_end(&repair.objections(situation, request))
+    {
+        return text!(
+            "promote the member that has all data: {}",
+            situation.command("promote", "")
+        );
+    }
+    text!("{} shows what is wrong", situation.command("status", ""))
 }
 
 /// The members in range whose role is unknown.

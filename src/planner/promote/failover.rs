@@ -4,6 +4,7 @@ use super::clients::plan_failover_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::{Planning, candidates, failed_primary, fence, loss, pod_fence, role_reset};
+use crate::engine::replication::check_dns_name;
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -23,11 +24,30 @@ impl Failover {
     pub(super) fn new(
         situation: &Situation<'_>,
         failed: FailedPrimary,
-        members: PromotionRequest<'_>,
+        mut members: PromotionRequest<'_>,
     ) -> Self {
         let method = situation.engine.promotion_methods().failover;
-        let promotion = ask_engine(situation, method, &members, &failed);
+        let mut promotion = ask_engine(situation, method, &members, &failed);
         let mut clients = plan_failover_routing(situation, &failed.pod, &members.candidate);
+
+        // The candidate needs a DNS name only once another member connects to it.
+        let to = members.candidate.name();
+        let set = situation.set_of(to.as_str());
+        let lacks_name = check_dns_name(&members.candidate)
+            .is_some_and(|objection| promotion.objections.contains(&objection));
+        let gets_name = clients.repoints(set.service.as_str());
+        if lacks_name && !set.service.is_empty() && (gets_name || members.siblings.is_empty()) {
+            members.candidate.host =
+                Some(format!("{to}.{}.{}.svc", set.service, set.meta.namespace));
+            promotion = ask_engine(situation, method, &members, &failed);
+            if !gets_name {
+                promotion.notes.push(text!(
+                    "{to} has no DNS name: no member can rejoin until service/{} selects it",
+                    set.service
+                ));
+            }
+        }
+
         if promotion.details.redirect == Redirect::ByFailoverManager {
             clients.delegate_to_failover_manager();
         }

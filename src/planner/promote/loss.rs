@@ -7,7 +7,8 @@ use crate::engine::{AcceptedLoss, DataLoss, FailedPrimary, HelperTask, OldPrimar
 use crate::model::{Known, Node, Objection, PodName, Probe, Rule, Verdict};
 use crate::phrase::{Text, bytes, kubectl, text};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperVolumes, NodeIs, ObjectRef, Plan, Step, Undo,
+    AppliedWhen, Check, Confirmation, Effect, HelperVolumes, NodeIs, ObjectRef, Plan, Step,
+    Summary, Undo,
 };
 use crate::planner::objections::node_off_unconfirmed;
 use crate::planner::{Situation, helper};
@@ -54,7 +55,7 @@ pub(super) fn announce(
         if let Some(task) = &unreplicated.limit_loss
             && can_move(situation, failed)
         {
-            plan.summary = deferred_summary(situation, failed, limit);
+            plan.summary = Summary::of_data(deferred_summary(situation, failed, limit));
             measurement = measure_elsewhere(situation, failed, task);
         } else if let Some(loss) = &unreplicated.loss {
             objections.extend(check_limit(from, loss, limit));

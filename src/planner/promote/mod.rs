@@ -15,6 +15,7 @@ mod failover;
 mod failover_by_exchange;
 pub(super) mod fence;
 mod flags;
+mod full_volume;
 pub(super) mod loss;
 mod method;
 mod obstacles;
@@ -36,7 +37,10 @@ use jiff::Timestamp;
 pub use self::candidates::{Candidate, candidates, no_replica};
 pub use self::loss::measure_data_loss;
 pub use self::method::{Choice, Method, choose_method};
-pub(super) use self::role_reset::{declare_hint, start_script};
+pub(super) use self::role_reset::{
+    check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
+    start_script,
+};
 use super::{Refusal, Situation};
 use crate::engine::{AcceptedLoss, MemberServer, SwitchoverPath};
 use crate::model::{Objection, Overrides, PodName, Rule, Workload};

@@ -19,7 +19,7 @@ pub(super) fn of_both_ways(
     in_own_pod: Vec<Objection>,
 ) -> Vec<Objection> {
     let mut found = request.overrides.remaining(to_exchange);
-    if !found.iter().all(can_end) {
+    if found.iter().any(Objection::is_final) {
         for objection in &mut found {
             objection.fix = None;
         }
@@ -37,13 +37,11 @@ pub(super) fn of_both_ways(
         .map(|objection| &objection.reason)
         .unique()
         .join("; ");
-    let mut summary = Rule::RoleKept
-        .objection(
-            kind.unwrap_or(ObjectionKind::Permanent),
-            format!("{candidate} cannot become the primary in its own pod either: {reasons}"),
-        )
-        .requirement("without an exchange of volumes, roles and clients must follow a promotion");
-    if others.iter().all(can_end) {
+    let mut summary = Rule::OwnPod.objection(
+        kind.unwrap_or(ObjectionKind::Permanent),
+        format!("{candidate} cannot become the primary in its own pod either: {reasons}"),
+    );
+    if !others.iter().any(Objection::is_final) {
         let mut fixes: Vec<Text> = Vec::new();
         for fix in others.iter().filter_map(remedy) {
             if !fixes.contains(&fix) {
@@ -79,10 +77,6 @@ fn after_new_selectors(
         }
     }
     found
-}
-
-fn can_end(objection: &Objection) -> bool {
-    !objection.is_lasting() || remedy(objection).is_some()
 }
 
 fn remedy(objection: &Objection) -> Option<Text> {

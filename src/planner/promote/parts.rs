@@ -3,13 +3,16 @@
 
 use super::clients::{ClientRouting, sessions_note};
 use super::old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
-use super::{Planning, Promote, candidates, checks, failed_primary, member_server, role_reset};
+use super::{
+    Planning, Promote, candidates, checks, failed_primary, full_volume, member_server, role_reset,
+};
 use crate::analyze::facts::poolers::proxy;
 use crate::engine::{MemberServer, OldPrimary, PlanPromotion, Promotion, PromotionRequest};
 use crate::model::{Known, Objection, PodName, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Goal, Plan};
 use crate::planner::Situation;
+use crate::planner::configuration::check_comparable;
 
 /// The inputs of a plan. `Details` is what the engine adds for one method.
 pub(super) struct PlanParts<Details> {
@@ -63,6 +66,8 @@ impl<Details> PlanParts<Details> {
     pub(super) fn objections_to_switchover(&self, situation: &Situation<'_>) -> Vec<Objection> {
         let mut found = Vec::from_iter(candidates::check_ready(situation, &self.to));
         found.extend(candidates::check_lag(situation, &self.to));
+        found.extend(full_volume::check(situation, &self.to));
+        found.extend(check_comparable(situation, &self.from, &self.to));
         found.extend(self.objections(situation));
         found
     }
@@ -95,6 +100,7 @@ impl<Details> PlanParts<Details> {
 
         let new_primary = goal.new_primary().unwrap_or(&self.to);
         let mut notes = promotion.notes.clone();
+        notes.extend(full_volume::note(situation, &self.to));
         for replica in &self.unreachable {
             notes.push(unreachable_note(situation, replica, new_primary));
         }

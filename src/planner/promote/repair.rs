@@ -12,10 +12,10 @@ use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairDetails, Repai
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{
-    Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, SetHas, Step, Timeout, Undo,
-    UndoRules, ask_for_cluster_role,
+    Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, SetHas, Step, Summary, Timeout,
+    Undo, UndoRules, ask_for_cluster_role,
 };
-use crate::planner::{Refusal, Situation, access};
+use crate::planner::{Refusal, Situation, access, configuration};
 
 /// Timeout of each step that cleans up after an abandoned run.
 const CLEANUP_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -30,6 +30,8 @@ pub struct Repair {
     still_fenced: Vec<FailedPrimary>,
     promotion: Promotion<RepairDetails>,
     clients: ClientRouting,
+    /// The steps that configure the replicas like the primary.
+    alignment: Vec<Step>,
 }
 
 impl Repair {
@@ -52,21 +54,25 @@ impl Repair {
             None => !situation.is_primary(member),
         };
 
-        let mut first_refused = None;
+        let mut ranked = Vec::new();
         for member in members.filter(is_choice) {
             let Some(repair) = Self::with_primary(situation, &member, request)? else {
                 return Ok(None);
             };
-            if request
-                .overrides
-                .remaining(repair.objections(situation, request))
-                .is_empty()
-            {
+            let objections = repair.objections(situation, request);
+            if objections.is_empty() {
                 return Ok(Some(repair));
             }
-            first_refused.get_or_insert(repair);
+
+            let loses_role = objections.iter().any(is_about_template);
+            let loses_data = objections
+                .iter()
+                .any(|objection| objection.rule == Rule::Diverged);
+            let is_refused = !request.overrides.remaining(objections).is_empty();
+            ranked.push(([is_refused, loses_role, loses_data], repair));
         }
-        Ok(first_refused)
+        let best = ranked.into_iter().min_by_key(|(rank, _)| *rank);
+        Ok(best.map(|(_, repair)| repair))
     }
 
     fn with_primary(
@@ -109,12 +115,13 @@ impl Repair {
         } else {
             ClientRouting::default()
         };
-        let repair = Self {
+        let mut repair = Self {
             primary,
             rejoining,
             still_fenced,
             promotion: promotion.unwrap_or_default(),
             clients,
+            alignment: Vec::new(),
         };
         if repair.is_needed() {
             return Ok(Some(repair));
@@ -128,6 +135,13 @@ impl Repair {
         }
         // The test of a write is then the only step.
         if tests_write {
+            return Ok(Some(repair));
+        }
+
+        // This is never part of another repair: after a failover, the old primary may be the
+        // member with the right configuration.
+        repair.alignment = configuration::align_replicas(situation, to);
+        if !repair.alignment.is_empty() {
             return Ok(Some(repair));
         }
         Ok(None)
@@ -156,6 +170,19 @@ impl Repair {
             found.extend(role_reset::check_fixed_roles(situation));
             found.extend(role_reset::check_persistent(situation, to));
             found.extend(role_reset::check_roles_last(situation, members));
+
+            // No new pod reverts the choice of its own template, or that of a failover manager.
+            let by_template = role_reset::template_primary(situation);
+            if by_template.as_ref() == Some(to) || situation.topology.has_failover_manager() {
+                found.retain(|objection| !is_about_template(objection));
+            } else if let Some(primary) = by_template {
+                for objection in &mut found {
+                    if is_about_template(objection) && objection.is_final() {
+                        objection.fix =
+                            Some(text!("use --to {primary}, which starts as the primary"));
+                    }
+                }
+            }
         }
 
         if let Some(fenced) = &self.rejoining
@@ -176,6 +203,7 @@ impl Repair {
             still_fenced,
             promotion,
             clients,
+            alignment,
         } = self;
         let to = &primary.name();
         let mut plan = Plan {
@@ -224,6 +252,8 @@ impl Repair {
             });
         }
 
+        phases.push(rolling_back().with(alignment.clone()));
+
         // Test a write last: a commit may wait for the member that rejoins. A run that only tests
         // must not stay unfinished, because that would block the next command.
         let test = guarded(clients.write_test(planning, primary), to);
@@ -234,6 +264,11 @@ impl Repair {
         }
         keeping_source(plan.with_phases(phases))
     }
+}
+
+/// Whether an objection is that a new pod would lose the role of its member.
+fn is_about_template(objection: &Objection) -> bool {
+    matches!(objection.rule, Rule::RoleKept | Rule::RoleUndeclared)
 }
 
 fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refusal {
@@ -258,16 +293,18 @@ fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refus
     }
 }
 
-fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> String {
+fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> Summary {
     if let Some(FailedPrimary { pod, .. }) = fenced {
-        format!(
+        Summary::of_data(format!(
             "{to} stays the primary, and the fenced {pod} rejoins as a replica: its unreplicated \
              data is lost"
-        )
+        ))
     } else if situation.is_primary(to) {
-        format!("{to} stays the primary; writes do not pause")
+        Summary::of_clients(format!("{to} stays the primary; writes do not pause"))
     } else {
-        format!("no data loss: no member is the primary, and {to} has the data of all members")
+        Summary::promising(format!(
+            "no data loss: no member is the primary, and {to} has the data of all members"
+        ))
     }
 }
 
@@ -433,8 +470,10 @@ pub(super) fn engine_steps(
         .topology
         .primaries()
         .any(|member| member.pod != to && !blocked.contains(&member.pod));
+    let may_set_roles = situation.topology.has_manual_roles()
+        || (!situation.is_primary(&to) && situation.with_answers(promoter.manager.accepts_repair));
     if has_other_primary
-        || !situation.topology.has_manual_roles()
+        || !may_set_roles
         || !check_roles_known(situation, blocked).is_empty()
         || primary.host.is_none()
     {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
+
 use crate::analyze::facts::Row;
+use crate::analyze::is_for_primary;
 use crate::model::{Authority, Objection, PodName, RoleVariable, Rule, Workload};
 use crate::phrase::{Text, kubectl, list, text};
 use crate::planner::Situation;
@@ -18,6 +21,16 @@ pub(super) fn check_fixed_roles(situation: &Situation<'_>) -> Option<Objection> 
     Some(Rule::RoleKept.permanent(format!(
         "the template of statefulset/{set} sets the role at every start (variable {name})"
     )))
+}
+
+/// The member that starts as the primary if the templates set the roles.
+pub(super) fn template_primary(situation: &Situation<'_>) -> Option<PodName> {
+    situation
+        .statefulsets()
+        .map(|set| set.pod_name(set.first_ordinal))
+        .filter(|first| !has_template_of_replicas(situation, first))
+        .exactly_one()
+        .ok()
 }
 
 /// Refuses unless the roles of these members are known to last. Many start scripts set them by
@@ -42,6 +55,66 @@ pub(super) fn check_roles_last<'m>(
         .filter(|set| situation.topology.has_manual_roles() && !set.keeps_role())
         .filter_map(objection)
         .collect()
+}
+
+/// Refuses to give the primary a new pod from a template that was made for replicas. A restart and
+/// an exchange both create such a pod.
+pub(in crate::planner) fn check_template_of_primary(
+    situation: &Situation<'_>,
+    primary: &PodName,
+) -> Option<Objection> {
+    let set = situation.set_of(primary.as_str());
+    if set.keeps_role() || !has_template_of_replicas(situation, primary) {
+        return None;
+    }
+    let why = start_script(situation, set)
+        .unwrap_or_else(|| "its template may be that of the replicas".to_owned());
+    Some(role_may_change(primary, &why).fix(declare_hint(set)))
+}
+
+pub(in crate::planner) fn role_may_change(member: &PodName, why: &str) -> Objection {
+    Rule::RoleReset.permanent(format!(
+        "{member} may restart without its role, data or clients: {why}"
+    ))
+}
+
+/// Whether another StatefulSet than that of the primary may have been made for this role.
+pub(in crate::planner) fn has_template_of_replicas(
+    situation: &Situation<'_>,
+    primary: &PodName,
+) -> bool {
+    let own = situation.set_of(primary.as_str());
+    let is_made_for_primary = |other: &Workload| {
+        if is_for_primary(own, other) {
+            return false;
+        }
+        if is_for_primary(other, own) {
+            return true;
+        }
+
+        // Names, labels and sizes do not differ. A replica usually needs a script that clones it,
+        // and writers need a Service that stays with the StatefulSet of the primary.
+        let own_script = start_script(situation, own).is_some();
+        let other_script = start_script(situation, other).is_some();
+        match (
+            has_own_service(situation, own),
+            has_own_service(situation, other),
+        ) {
+            (true, false) => false,
+            (true, true) => own_script && !other_script,
+            (false, true) => own_script || !other_script,
+            (false, false) => own_script,
+        }
+    };
+    situation
+        .statefulsets()
+        .any(|other| other.meta.uid != own.meta.uid && is_made_for_primary(other))
+}
+
+/// Whether a Service that may be for writes selects only the first member, by its template.
+fn has_own_service(situation: &Situation<'_>, set: &Workload) -> bool {
+    let route = situation.routes.to(&set.pod_name(set.first_ordinal));
+    route.value().is_some_and(|route| !route.fixed.is_empty())
 }
 
 /// Describes the code of a template that runs before its server, and could set its role.

@@ -5,7 +5,7 @@ use super::{Planning, Promote, candidates, checks, member_server, phases};
 use crate::engine::{self, LeaderTransfer, Leadership, TransferRequest};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
-use crate::plan::{Check, Goal, Outage, Phase, Plan, Step, Timeout, Undo};
+use crate::plan::{Check, Goal, Outage, Phase, Plan, Step, Summary, Timeout, Undo};
 use crate::planner::Situation;
 
 /// Timeout of an election.
@@ -42,6 +42,7 @@ impl Transfer {
     pub(super) fn objections(&self, situation: &Situation<'_>) -> Vec<Objection> {
         // No step of a transfer waits for the new leader to become ready.
         let mut found = Vec::from_iter(candidates::check_ready_now(situation, &self.to));
+        found.extend(super::full_volume::check(situation, &self.to));
         if let Err(objection) = &self.steps {
             found.push(objection.clone());
         }
@@ -114,7 +115,7 @@ impl StepDown {
 /// A member becomes the leader of all its shards.
 pub(super) fn plan_lead_shards(planning: &Planning<'_>, to: &PodName, step: &Step) -> Plan {
     let plan = Plan {
-        summary: "no data loss; writes to these shards fail for about a second".to_owned(),
+        summary: Summary::lossless("writes to these shards fail for about a second"),
         ..planning.empty_plan(Goal::LeadShards { pod: to.clone() })
     };
     plan.with_phases([Phase {
@@ -143,7 +144,7 @@ fn hand_over(
     };
 
     let plan = Plan {
-        summary: transfer.summary.to_owned(),
+        summary: Summary::lossless(transfer.clients),
         notes: transfer.notes,
         ..planning.empty_plan(goal)
     };

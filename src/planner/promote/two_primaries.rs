@@ -13,7 +13,7 @@ use super::{
 use crate::engine::MemberServer;
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
-use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, Step, Undo};
+use crate::plan::{Confirmation, Effect, Goal, OnFailure, Phase, Plan, Step, Summary, Undo};
 use crate::planner::Situation;
 
 /// See [`Method::KeepPrimary`](super::Method::KeepPrimary).
@@ -103,7 +103,10 @@ impl KeepPrimary {
             list(&self.rivals)
         );
         let mut plan = Plan {
-            summary: format!("{}; the volumes are kept", self.describe_loss(situation)),
+            summary: Summary::of_data(format!(
+                "{}; the volumes are kept",
+                self.describe_loss(situation)
+            )),
             confirmations: vec![Confirmation {
                 statement,
                 word: to.to_string(),

@@ -380,7 +380,11 @@ fn pair_volumes<'a>(
     let own_volumes = find_volumes(situation, primary)?;
     let other_volumes = find_volumes(situation, candidate)?;
     if own_volumes.len() != other_volumes.len() {
-        return Err(differ());
+        return Err(Rule::Claim.permanent(format!(
+            "the number of PVCs differs: {primary} has {}, {candidate} has {}",
+            own_volumes.len(),
+            other_volumes.len()
+        )));
     }
 
     let mut pairs: Vec<Pair<'a>> = Vec::new();

@@ -22,7 +22,7 @@ use super::{Promote, Situation, access};
 use crate::engine::{AcceptedLoss, EMPTY, Recovery};
 use crate::model::{NodeName, Objection, PodName, Rule, is_at};
 use crate::phrase::{list, text};
-use crate::plan::{Confirmation, Goal, ObjectRef, Plan};
+use crate::plan::{Confirmation, Goal, ObjectRef, Plan, Summary};
 
 /// Plans the next run: the one that reads positions, or else the recovery from `to` or from the
 /// newest member.
@@ -42,8 +42,10 @@ pub(super) fn plan(planning: &Planning<'_>, to: Option<&PodName>) -> Result<Plan
         .any(|position| position.source == Source::Unread)
     {
         let phases = steps::read(situation, recovery, &positions).map_err(refuse)?;
-        let summary = "loses nothing; a second plan then starts the cluster from the newest member"
-            .to_owned();
+        let summary = Summary {
+            result: "a second plan then starts the cluster from the newest member".to_owned(),
+            ..Summary::promising("loses nothing")
+        };
         Plan {
             summary,
             ..planning.empty_plan(Goal::ReadPositions)
@@ -251,15 +253,17 @@ fn names(positions: &[&Position]) -> String {
     )
 }
 
-fn summary(newest: &Position, discarded: &[&Position]) -> String {
+fn summary(newest: &Position, discarded: &[&Position]) -> Summary {
     let newest = &newest.member;
     if discarded.is_empty() {
-        return format!("no data loss: {newest} has all data of the other members");
+        return Summary::promising(format!(
+            "no data loss: {newest} has all data of the other members"
+        ));
     }
-    format!(
+    Summary::of_data(format!(
         "DATA LOSS is possible: writes that exist only on {} are discarded",
         names(discarded)
-    )
+    ))
 }
 
 fn confirmations(

@@ -15,7 +15,7 @@ use crate::model::{
 use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources,
-    RunId, SetHas, Step, Timeout, Undo, UndoRules, WorkloadRef,
+    RunId, SetHas, Step, Summary, Timeout, Undo, UndoRules, WorkloadRef,
 };
 use crate::planner::objections::{check_not_deleting, check_required_reads};
 use crate::planner::restart::hold_step;
@@ -226,7 +226,7 @@ pub fn resize_containers(
     let summary = format!("container {container}: {from} -> {to}; nothing restarts");
     let plan = situation.plan(id, now, Goal::Resize(Resized::Containers), accepted);
     Ok(Plan {
-        summary,
+        summary: Summary::of_result(summary),
         notes: notes(situation, &to),
         ..plan
     }

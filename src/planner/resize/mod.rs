@@ -15,7 +15,7 @@ use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
 use crate::phrase::{Text, list, quantity, text};
 use crate::plan::{
     AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect,
-    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo,
+    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Summary, Timeout, Undo,
 };
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub(super) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
@@ -307,7 +307,7 @@ pub fn plan_recreation(
     steps.extend([replace, restore]);
 
     Ok(Plan {
-        summary: "for about a second, a pod that fails is not replaced".to_owned(),
+        summary: Summary::of_result("for about a second, a pod that fails is not replaced"),
         // The first check of the undo refuses if the StatefulSet is deleted.
         phases: vec![Phase {
             on_failure: OnFailure::RollBack,

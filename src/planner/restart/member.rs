@@ -10,8 +10,9 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PlannedState,
     PodIs, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
+use crate::planner::consumers::{self, NextLog};
 use crate::planner::promote::member_server;
-use crate::planner::{START_SECONDS, Situation, checks, hold, pooler};
+use crate::planner::{START_SECONDS, Situation, checks, configuration, hold, pooler, reconnect};
 
 /// The timeout for a member to become safe to restart.
 const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -92,7 +93,6 @@ pub(in crate::planner) fn replace(
 ) -> Option<Plan> {
     let member = &row.pod;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
-    // Nothing would revert the engine's settings for a member that stays down.
     let Maintenance {
         objections: _,
         before: mut steps,
@@ -101,7 +101,13 @@ pub(in crate::planner) fn replace(
     } = if is_awaited {
         maintenance(situation, row)
     } else {
-        Maintenance::default()
+        // Nothing would revert the engine's settings for a member that stays down.
+        let mut before = maintenance(situation, row).before;
+        before.retain(|step| matches!(step.undo, Undo::NotNeeded { .. }));
+        Maintenance {
+            before,
+            ..Maintenance::default()
+        }
     };
     for step in &mut steps {
         // The member may never return, and the undo must not block its repair.
@@ -176,7 +182,6 @@ pub(in crate::planner) fn replace(
     }
 
     if as_primary {
-        // The replicas reconnect to a restarted primary only at intervals.
         for other in &situation.database.rows {
             if other.role == Known::Value(Role::Replica)
                 && checks::has_rejoined(situation, &other.pod) == Verdict::Holds
@@ -190,19 +195,25 @@ pub(in crate::planner) fn replace(
         why: "it changes nothing".to_owned(),
     };
     let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
-    steps.push(Step {
+    let wait = Step {
         ensures,
         ..Step::idempotent(Effect::Wait { description }, undo, timeout)
-    });
-    steps.extend(after);
+    };
     if is_awaited {
+        steps.extend(reconnect::after(situation, member, wait));
+        steps.extend(after);
         steps.extend(situation.manager_cleanup(true));
+    } else {
+        steps.push(wait);
     }
+    plan.caveats
+        .extend(consumers::caveats(situation, member, NextLog::Same));
 
     let plan = plan.with_phases([Phase {
         on_failure: OnFailure::Close,
         ..Phase::of(steps)
     }]);
+    let plan = configuration::around_restart(situation, member, is_awaited, plan);
     Some(if as_primary {
         pooler::around_restart(situation, member, plan)
     } else {

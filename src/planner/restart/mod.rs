@@ -3,6 +3,7 @@
 //! Each action is a run of its own. The next one is chosen from the state after it, because roles
 //! may change meanwhile.
 
+mod cost;
 pub(super) mod member;
 mod rollout;
 mod safety;
@@ -21,6 +22,7 @@ use crate::model::{
     Rule, SyncState,
 };
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
+pub use cost::{Cost, cost_of_actions};
 pub(super) use rollout::hold_step;
 pub(super) use safety::{check_stop, recheck};
 
@@ -575,6 +577,15 @@ fn switchover(
     found.retain(|candidate| {
         replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod)
     });
+
+    // The replicas get their larger volumes before the switchover.
+    if restart.rolling.storage.is_some() {
+        for candidate in &mut found {
+            candidate
+                .objections
+                .retain(|objection| objection.rule != Rule::FreeSpace);
+        }
+    }
 
     // The order ignores the lag, which changes constantly. A low ordinal is preferred, because a
     // later rollout by the controller begins with the highest.

@@ -1,25 +1,25 @@
 //! Reasons not to restart a member now.
 
 use super::{Restart, database_objections, is_primary, member, rollout};
+use crate::analyze::broken_reason;
 use crate::analyze::facts::{PodState, Row};
-use crate::analyze::{broken_reason, is_for_primary};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
 };
-use crate::phrase::text;
+use crate::phrase::{kubectl, text};
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
 use crate::planner::Situation;
-use crate::planner::checks;
-use crate::planner::promote::{declare_hint, start_script};
+use crate::planner::promote::{
+    check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
+    start_script,
+};
 use crate::planner::stop::{Disruption, check_restart, concerns_new_pod, may_stop};
+use crate::planner::{checks, rejected_login};
 
 /// Whether a primary is not the member that templates with fixed roles make the primary.
 pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
     let set = situation.set_of(primary.pod.as_str());
-    let mut others = situation
-        .statefulsets()
-        .filter(|other| other.meta.uid != set.meta.uid);
-    primary.ordinal != set.first_ordinal || !others.all(|other| is_for_primary(set, other))
+    primary.ordinal != set.first_ordinal || has_template_of_replicas(situation, &primary.pod)
 }
 
 /// Whether a pod is replaced because it does not work. It need not wait for the other members,
@@ -126,6 +126,13 @@ pub(super) fn check_members(
         };
         let hint = match rollout::stuck_hint(situation, restart, row) {
             Some(hint) if is_broken => hint,
+            _ if rejected_login::is_rejected(situation, &row.pod) => text!(
+                "if its pod has an old password, restart it alone: {}",
+                kubectl(
+                    "stateful restart {} --allow unknown-role,downtime -n {}",
+                    &[&row.pod, situation.namespace()]
+                )
+            ),
             Some(_) | None => text!("wait, or find the cause with {}", status),
         };
         Some(Rule::MemberDown.objection(kind, why).fix(hint))
@@ -175,7 +182,9 @@ pub(super) fn check_member(
     row: &Row,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
-    check_stop(situation, row, Disruption::Restart, is_demoted_first)
+    let mut found = check_stop(situation, row, Disruption::Restart, is_demoted_first);
+    rejected_login::permit_restart(situation, &row.pod, &mut found);
+    found
 }
 
 /// Like [`check_member`], whatever follows the stop.
@@ -210,17 +219,11 @@ pub(super) fn check_start_script(
         None => primaries().next().is_none(),
     };
     let is_first = row.ordinal == set.first_ordinal;
-    let refuse = |why: &str| {
-        let reason = format!(
-            "{} may restart without its role, data or clients: {why}",
-            row.pod
-        );
-        Rule::RoleReset.permanent(reason)
-    };
     let was_primary =
         row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
     if has_manual_roles && was_primary && !may_be_primary {
-        return Some(refuse(
+        return Some(role_may_change(
+            &row.pod,
             "it was promoted last, and may start as a second primary",
         ));
     }
@@ -237,13 +240,11 @@ pub(super) fn check_start_script(
         return None;
     }
 
-    let is_one_of_several = may_be_primary && situation.statefulsets().count() > 1;
-    let why = match start_script(situation, set) {
-        Some(script) => script,
-        None if is_one_of_several => "its template may be that of the replicas".to_owned(),
-        None => return None,
-    };
-    Some(refuse(&why).fix(declare_hint(set)))
+    if may_be_primary && let Some(objection) = check_template_of_primary(situation, &row.pod) {
+        return Some(objection);
+    }
+    let script = start_script(situation, set)?;
+    Some(role_may_change(&row.pod, &script).fix(declare_hint(set)))
 }
 
 /// Refuses a template that changes how the server starts, even if the cluster repairs members by

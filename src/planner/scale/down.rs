@@ -10,8 +10,9 @@ use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule};
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo,
-    SetHas, Step, Timeout, Undo, UndoRules, When,
+    SetHas, Step, Summary, Timeout, Undo, UndoRules, When,
 };
+use crate::planner::consumers::{self, NextLog};
 use crate::planner::{Refusal, Situation, gitops};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -88,6 +89,9 @@ pub fn scale_down(
         all_drained &= removal.drains_data;
         needs_scale_up |= is_stale || !removal.after.is_empty();
         notes.extend(sessions_note(row));
+        let consumers = consumers::caveats(situation, &row.pod, NextLog::Other);
+        notes.extend(consumers.into_iter().map(Text::from));
+        notes.extend(removal.note.clone().map(Text::from));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
             text!(
@@ -137,7 +141,7 @@ pub fn scale_down(
         (false, false, false) => "the PVCs of each removed member are kept",
     };
     Ok(Plan {
-        summary: summary.to_owned(),
+        summary: Summary::of_data(summary),
         notes,
         ..situation.plan(id, now, goal, accepted)
     }

@@ -111,8 +111,11 @@ fn get(namespace: &str, object: &str) -> Option<Value> {
     let collection = match kind {
         "node" => "/api/v1/nodes".to_owned(),
         "pv" => "/api/v1/persistentvolumes".to_owned(),
-        "pod" | "resourcequota" | "service" => format!("/api/v1/namespaces/{namespace}/{kind}s"),
+        "configmap" | "pod" | "resourcequota" | "service" => {
+            format!("/api/v1/namespaces/{namespace}/{kind}s")
+        }
         "endpoints" => format!("/api/v1/namespaces/{namespace}/endpoints"),
+        "pdb" => format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets"),
         "pvc" => format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"),
         "statefulset" => format!("/apis/apps/v1/namespaces/{namespace}/statefulsets"),
         "endpointslice" => {

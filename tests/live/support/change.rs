@@ -81,17 +81,30 @@ impl Running {
             .clone()
     }
 
+    /// `#/#` at the start of the words stands for the counter of any step that has begun.
+    fn has_printed(&self, words: &str) -> bool {
+        let output = self.output();
+        let Some(step) = words.strip_prefix("#/#") else {
+            return output.contains(words);
+        };
+        output.match_indices(step).any(|(start, _)| {
+            output[..start]
+                .trim_end_matches(|letter: char| letter.is_ascii_digit())
+                .ends_with('/')
+        })
+    }
+
     /// Waits for this output.
     #[track_caller]
     pub(crate) fn wait_for_output(&mut self, words: &str) {
         eventually(words, || {
             let output = self.output();
-            if output.contains(words) {
+            if self.has_printed(words) {
                 return Ok(());
             }
             let ended = self.child.try_wait().expect("a child");
             assert!(
-                ended.is_none() || self.output().contains(words),
+                ended.is_none() || self.has_printed(words),
                 "ended without \"{words}\": {}",
                 self.output()
             );
@@ -106,7 +119,7 @@ impl Running {
         // Tests interrupt a run at a message, so this must notice it at once.
         let began = Instant::now();
         while began.elapsed() < WAIT_TIMEOUT
-            && !self.output().contains(words)
+            && !self.has_printed(words)
             && self.child.try_wait().expect("a child").is_none()
         {
             thread::sleep(Duration::from_millis(10));
@@ -122,11 +135,11 @@ impl Running {
                 .for_each(|listener| listener.join().expect("a listener"));
         }
         assert!(
-            self.output().contains(words) || code == Some(Some(4)),
+            self.has_printed(words) || code == Some(Some(4)),
             "no \"{words}\": {}",
             self.output()
         );
-        self.output().contains(words)
+        self.has_printed(words)
     }
 
     /// Takes the default of a menu, waits for the question, and types `y` or the word that it asks

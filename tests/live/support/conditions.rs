@@ -53,6 +53,16 @@ const EXEMPTIONS: &[Exemption] = &[
                   volumes are retained at once",
     },
     Exemption {
+        tests: "db-upgraded",
+        from: &[Condition::Restricted, Condition::Labels],
+        because: "Helm installs a chart without values for labels and security contexts",
+    },
+    Exemption {
+        tests: "db-tablespace",
+        from: &[Condition::Quota],
+        because: "each member has two PVCs",
+    },
+    Exemption {
         tests: "cassandra citus* db-repmgr etcd* ga ga-* gr-* kafka minio mongo-* mq nats \
                 opensearch patroni rethink vault yb zk",
         from: &[Condition::Quota],

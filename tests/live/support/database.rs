@@ -105,6 +105,31 @@ pub(crate) const VALKEY: Engine = Engine {
     ..REDIS
 };
 
+impl Namespace {
+    /// Creates the pod of the client beside a member, with its image.
+    pub(super) fn create_client(&self, member: &str) {
+        let member = format!("pod/{member}");
+        let [node, image] = ["{.spec.nodeName}", "{.spec.containers[0].image}"]
+            .map(|path| self.field(&member, path));
+        let pod = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": "client", "labels": {"run": "client"}},
+            "spec": {
+                "nodeName": node,
+                // The oracle starts PostgreSQL, which refuses to run as root.
+                "securityContext": {"runAsUser": 999, "runAsGroup": 999},
+                "containers": [{
+                    "name": "client",
+                    "image": image,
+                    "command": ["sleep", "infinity"],
+                }],
+            },
+        });
+        self.apply(&pod.to_string());
+    }
+}
+
 /// A running database. In command lines, `SET` stands for the name of its StatefulSet.
 pub(crate) struct Database {
     pub(crate) namespace: Namespace,
@@ -157,7 +182,7 @@ impl Database {
         };
         database.wait_for_primary();
         // Away from the first primary, whose node may fail.
-        database.create_client(2);
+        database.namespace.create_client(&database.pod(2));
         database
             .namespace
             .exec_in(&format!("{set}-0"), name, &["sh", "-c", setup])
@@ -167,31 +192,10 @@ impl Database {
         database
     }
 
-    /// Creates the pod of the client beside a member, with its image.
-    fn create_client(&self, ordinal: u32) {
-        let member = format!("pod/{}", self.pod(ordinal));
-        let [node, image] = ["{.spec.nodeName}", "{.spec.containers[0].image}"]
-            .map(|path| self.namespace.field(&member, path));
-        let pod = json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": "client", "labels": {"run": "client"}},
-            "spec": {
-                "nodeName": node,
-                "containers": [{
-                    "name": "client",
-                    "image": image,
-                    "command": ["sleep", "infinity"],
-                }],
-            },
-        });
-        self.namespace.apply(&pod.to_string());
-    }
-
     /// Starts a new client beside a member. Only its writes are checked from now on.
     pub(crate) fn move_client_to(&self, ordinal: u32) {
         self.kubectl("delete pod client --grace-period=1");
-        self.create_client(ordinal);
+        self.namespace.create_client(&self.pod(ordinal));
         self.kubectl("wait pod/client --for=condition=Ready");
         self.start_client();
     }
@@ -322,6 +326,8 @@ impl Database {
             if child.wait().expect("the plugin").code() == Some(4) {
                 Err(before.join("\n"))
             } else {
+                self.namespace
+                    .record(&format!("{}\n{after}", before.join("\n")));
                 Ok(after)
             }
         })
@@ -456,15 +462,7 @@ impl Database {
 
     /// The arguments of the last command on a screen that has this text, without the namespace.
     pub(crate) fn printed(&self, screen: &str, text: &str) -> Option<String> {
-        let end = format!(" -n {}", self.namespace.name);
-        let commands = screen
-            .split("kubectl stateful ")
-            .skip(1)
-            .filter_map(|rest| Some(rest.lines().next()?.split_once(&end)?.0));
-        commands
-            .filter(|command| command.contains(text))
-            .last()
-            .map(str::to_owned)
+        self.namespace.printed(screen, text)
     }
 
     /// Types a command at a terminal, once, and confirms its plan. Returns how long it ran from
@@ -475,7 +473,9 @@ impl Database {
         running.confirm();
         let confirmed = Instant::now();
         running.confirm_changed_plans();
-        (running.end(), confirmed.elapsed())
+        let result = running.end();
+        self.namespace.record(&result.stderr);
+        (result, confirmed.elapsed())
     }
 
     pub(crate) fn report(&self) -> Value {

@@ -9,6 +9,8 @@ mod conditions;
 mod database;
 mod faulty_client;
 mod holds;
+mod jobs;
+mod oracle;
 mod proxy;
 mod read_set;
 mod report;
@@ -19,7 +21,7 @@ mod volume_watch;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{LazyLock, OnceLock};
+use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -34,6 +36,8 @@ pub(crate) use cluster::{
 pub(crate) use conditions::TEAM_LABEL;
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
+pub(crate) use jobs::{MAY_CRASH, Method, TWO_MEMBERS, edited};
+pub(crate) use oracle::{Dialect, Job, Oracle, Topic, with_archive};
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::{with_plain_primary, with_read_set};
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};
@@ -71,6 +75,8 @@ pub(crate) struct Namespace {
     kubeconfig: OnceLock<PathBuf>,
     conditions: Vec<conditions::Condition>,
     label_policy: Option<conditions::Policy>,
+    /// The output of the runs that the oracle has not checked yet.
+    transcript: Mutex<Vec<String>>,
 }
 
 /// The result of a command.
@@ -246,6 +252,7 @@ impl Namespace {
             kubeconfig: OnceLock::new(),
             conditions: conditions::of(test),
             label_policy: None,
+            transcript: Mutex::default(),
         };
         namespace.impose_conditions();
         namespace
@@ -346,13 +353,18 @@ impl Namespace {
     /// [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
         let timeout = self.probe_timeout.filter(|_| arguments[0] != "undo");
-        CommandResult::of(
+        let result = CommandResult::of(
             self.program("kubectl-stateful")
                 .args(arguments)
                 .args(timeout)
                 .args(["-n", &self.name]),
             |_| (),
-        )
+        );
+        let is_dry_run = arguments.iter().any(|word| word.starts_with("--dry-run"));
+        if arguments.contains(&"--yes") && !is_dry_run && result.code != 4 {
+            self.record(&result.combined());
+        }
+        result
     }
 
     /// Returns the output of `exec`, which must succeed.

@@ -84,6 +84,12 @@ replica-incomplete:
   case: mysql-replica-has-wrong-replication-password
   answers: {"gtid_executed\t1542aa7d-e5b4-11f1-a545-30ba163deffa:1-7\ngtid_mode\tON\ngtid_purged\t\nlog_bin\tON\nlog_replica_updates\tON\nlog_slave_updates\tON\nread_only\tOFF":
     "gtid_executed\t1542aa7d-e5b4-11f1-a545-30ba163deffa:1-7,9c0e1b52-e5b4-11f1-8337-9655e88af944:1-57\ngtid_mode\tON\nlog_bin\tON\nread_only\tOFF"}
+setting-missing:
+  objects:
+    SnapshotInfo/info:
+      probes:
+      - {namespace: shop, pod: db-0, podUid: d9ac3947-fbbb-4783-bf79-9de5866135a9, id: postgres,
+        obstacle: {noSetting: {container: postgres, setting: POSTGRES_USER}}, answer: {failed: POSTGRES_USER must be set in container postgres}}
 credentials-missing:
   objects:
     SnapshotInfo/info:
@@ -94,12 +100,27 @@ credentials-missing:
 
 lag-high:
   answers: {'"current_lsn": "0/7E639D0"': '"current_lsn": "0/A6639D0"'}
+configuration-differs: &configuration
+  probes:
+  - {namespace: shop, pod: db-0, podUid: d9ac3947-fbbb-4783-bf79-9de5866135a9, id: configuration,
+    answer: {ended: {exitCode: 0, stderr: "", stdout: "setting\twork_mem\tvolume\tnow\tpending\t1\n"}}}
+  - {namespace: shop, pod: db-1, podUid: 54208318-8b3d-430e-8bef-b6ffb5f1e798, id: configuration,
+    answer: {ended: {exitCode: 0, stderr: "", stdout: ""}}}
+configuration-pending: *configuration
 primary-read-only:
   answers: {'read_only": "off"': 'read_only": "on"'}
+connections-exhausted:
+  answers: {'"in_recovery": false': '"in_recovery": false, "connections": 97, "connection_limit": 97'}
 replay-paused:
   answers: {'"replay_paused": false': '"replay_paused": true'}
 prepared-transactions:
   answers: {'"count": 0, "oldest_ms": null': '"count": 2, "oldest_ms": 11520000'}
+archive-backlog:
+  answers:
+    '"archive_mode": ""': '"archive_mode": "on"'
+    '"in_recovery": false': '"in_recovery": false, "archive": {"has_command": true, "discards": false, "waiting": {"2": 40}}'
+archive-gap:
+  answers: {'"in_recovery": false': '"in_recovery": false, "has_archive_gap": true'}
 sync-standby-missing:
   answers:
     '"synchronous_standby_names": ""': '"synchronous_standby_names": "ANY 2 (db_1, db_2)"'

@@ -11,6 +11,10 @@ use self::format::{Database, Installation};
 use crate::controllers::name_of;
 use crate::scene::Scene;
 
+/// The real scripts run for the logins. That of MySQL searches all processes of this machine for
+/// its server, which is slow under load.
+const PROBE_TIMEOUT: &str = "--probe-timeout=40s";
+
 /// Answers the probes in the container of the server, and of its sentinel.
 fn serve(installation: &Installation, scene: &Scene) {
     let members = |database: &Database| (database.answers, Member::all(scene, &database.sets));
@@ -75,7 +79,7 @@ fn wrong_screens(installation: &Installation) -> Vec<String> {
     serve(installation, &scene);
     let mut wrong = Vec::new();
     let mut check = |args: &[&str], is_right: &dyn Fn(&[Value]) -> bool| {
-        let output = scene.run(&[args, &["--check", "-o", "json"]].concat());
+        let output = scene.run(&[args, &["--check", "-o", "json", PROBE_TIMEOUT]].concat());
         let list: Value = serde_json::from_str(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {output:?}"));
         let reports = list["items"].as_array().unwrap();
@@ -145,6 +149,7 @@ fn wrong_restart(scene: &Scene, database: &Database) -> Option<String> {
         allowed,
         "--unverified",
         "--dry-run",
+        PROBE_TIMEOUT,
     ]);
     let restarted: Vec<&str> = output
         .stdout

@@ -1,5 +1,7 @@
 //! Findings about what the members report: roles, replication, membership.
 
+pub(crate) mod configuration;
+pub(crate) mod connections;
 pub(crate) mod empty_primary;
 pub(crate) mod poolers;
 pub(crate) mod replication;

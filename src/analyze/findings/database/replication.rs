@@ -420,7 +420,7 @@ impl ReplicationCheck<'_, '_> {
             self.check_own_address(member)
                 .or_else(|| self.check_source_name(member)),
         );
-        if is_disconnected(member) && may_have_primary && !has_diverged {
+        if is_disconnected(member) && may_have_primary && !has_diverged && !member.awaits_delay {
             // An error of the server, with its own colon, is too long for the headline.
             let error = member
                 .replication
@@ -455,10 +455,7 @@ impl ReplicationCheck<'_, '_> {
                 .why("it receives changes but does not apply them until replay is resumed"),
             );
         }
-        let is_delayed = self
-            .topology
-            .finding_about(&member.pod, Code::ReplayDelayed)
-            .is_some();
+        let is_delayed = self.topology.is_delayed(&member.pod);
         let Some(lag) = member.lag.as_ref().filter(|_| !is_delayed) else {
             return;
         };

@@ -188,6 +188,11 @@ pub(crate) fn find_unqueried(
                 ),
                 "the server requires a login",
             ),
+            Obstacle::NoSetting { .. } => (
+                Code::SettingMissing,
+                obstacle.to_string(),
+                "the server runs, but the query cannot reach it or log in",
+            ),
             Obstacle::NoProgram { .. } => (
                 Code::NotRead,
                 obstacle.to_string(),

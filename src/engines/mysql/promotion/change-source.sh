@@ -1,6 +1,11 @@
-# Changes the source of a replica, which keeps its replication credentials.
+# Changes the source of a replica, which keeps its replication credentials and its delay.
 source_host=$1 source_port=$2
 
 reset_read_only_default
-sql "$stop_replica; $change_source ${option_prefix}_HOST = '$source_host', $port = $source_port, $gtid; $start_replica;"
-ok
+change="$change_source ${option_prefix}_HOST = '$source_host', $port = $source_port"
+if [ "$family" = mysql ] && is_delayed; then
+  sql "$stop_replica IO_THREAD; $change; $start_replica;"
+else
+  sql "$stop_replica; $change, $gtid; $start_replica;"
+fi
+finish_attaching

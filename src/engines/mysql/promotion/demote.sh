@@ -6,6 +6,8 @@ shift 2
 receive
 if [ -z "$received" ]; then failed "no replication credentials received"; fi
 require_received 'A-Za-z0-9_=. '
+# A failed primary still has enabled events.
+suspend_events_of_replica TRUE
 # The server quotes the texts.
 options="''" start=$gtid
 for field in $received; do

@@ -1,6 +1,6 @@
 //! Whether a replica can become the primary, and the notes of a switchover.
 
-use super::{Switchover, semi_sync_settings};
+use super::{Switchover, delayed, semi_sync_settings};
 use crate::engine::replication::check_dns_name;
 use crate::engine::{MemberServer, PromotionRequest};
 use crate::engines::mysql::channel::Channel;
@@ -25,7 +25,6 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     ));
     objections.extend(check_versions(switchover.candidate, switchover.members()));
     objections.extend(check_filters(switchover.from, switchover.primary));
-    objections.extend(check_events(switchover));
     if switchover.primary.ignores_persisted_variables() {
         let reason = format!(
             "persisted_globals_load is off on {}",
@@ -101,16 +100,8 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                         .fix(switchover.from.repair_hint()),
                 );
             }
-            [channel] if channel.delay_seconds > 0 => {
-                let reason = format!(
-                    "{name} applies transactions with a delay of {}s",
-                    channel.delay_seconds
-                );
-                objections.push(
-                    Rule::Replicating
-                        .permanent(reason)
-                        .requirement("replicas must not have a configured delay"),
-                );
+            [_] if server.is_delayed() && member.pod == switchover.request.candidate.pod => {
+                objections.push(delayed::refuse_candidate(name, server));
             }
             [channel] if !channel.is_receiving() || !channel.is_applying() => {
                 let reason = format!("{name} does not replicate ({})", channel.state());
@@ -184,23 +175,6 @@ pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Ob
     Some(Rule::Filters.permanent(reason))
 }
 
-/// Events are disabled on replicas, and stay so after a promotion.
-/// <https://dev.mysql.com/doc/refman/8.0/en/replication-features-invoked.html>
-pub(super) fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
-    let from = &switchover.from.pod.name;
-    let to = &switchover.request.candidate.pod.name;
-    let reason = format!(
-        "{from} has scheduled events: {}",
-        switchover.primary.events.as_ref()?
-    );
-    let objection = Rule::Events.permanent(reason).requirement(format!(
-        "they would not run on {to}, and could still write to {from}"
-    ));
-    Some(objection.fix(format!(
-        "run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards"
-    )))
-}
-
 /// The candidate needs a stable host name, and a binary log with everything that the other replicas
 /// are missing.
 pub(super) fn check_promotable(
@@ -225,7 +199,7 @@ pub(super) fn check_promotable(
     for (member, server) in siblings {
         let missing = purged
             .as_ref()
-            .zip(server.executed_gtids())
+            .zip(server.kept_gtids())
             .and_then(|(purged, executed)| purged.difference(&executed));
         if missing.is_some_and(|missing| !missing.is_empty()) {
             let reason = format!(

@@ -9,10 +9,11 @@
 //! after    the parked replicas get the new position; those with GTIDs follow by themselves
 //! ```
 
+use super::delayed::{awaited_unless_delayed, not_most_advanced};
 use super::steps::{self, COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{Failover, PromotionCheck, Switchover, eligibility, semi_sync_settings};
 use crate::engine::condition::Condition;
-use crate::engine::replication::{Responding, not_most_advanced};
+use crate::engine::replication::Responding;
 use crate::engine::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, ProbeAnswers, Promotion,
     PromotionRequest, Takeover,
@@ -22,7 +23,7 @@ use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, PodName, Rule, Workload};
 use crate::phrase::{kubectl, text};
-use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Summary, Undo};
 
 /// Returns why no replica can be promoted in its own pod, with its current configuration.
 pub(in crate::engines::mysql) fn why_primary_stays(
@@ -70,7 +71,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let catch_up = switchover
         .replicas()
         .filter(must_wait)
-        .map(|(member, _)| wait_for_end(from, member));
+        .map(|(member, server)| wait_for_end(from, member, server));
     let parked: Vec<_> = switchover
         .siblings
         .iter()
@@ -82,10 +83,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     };
 
     Promotion::unless_refused(objections(switchover), || Promotion {
-        summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
-        interim_notes: vec![
-            "tables with ENGINE=MEMORY are empty afterwards, as after any restart".into(),
-        ],
+        summary: summary(primary, candidate),
         before: vec![steps::save_credentials(to, to, "its next volumes")],
         fence: [stop_writes(from, candidate)]
             .into_iter()
@@ -109,10 +107,28 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         after: switchover
             .siblings
             .iter()
-            .map(|sibling| follow(request, sibling.0))
+            .map(|(member, server)| awaited_unless_delayed(follow(request, member), server))
             .collect(),
         ..Promotion::default()
     })
+}
+
+/// A direct write to a replica is noticed only by its GTID, which needs a binary log.
+fn summary(primary: &str, candidate: &Server) -> Summary {
+    let clients = format!("writes pause until {primary} has restarted and is ready");
+    let lack = if candidate.executed_gtids().is_none() {
+        "GTIDs"
+    } else if candidate.is_on("log_bin") {
+        return Summary::lossless(clients);
+    } else {
+        "binary log"
+    };
+    Summary {
+        clients,
+        ..Summary::of_data(format!(
+            "is complete unless the replica has errant writes (no {lack})"
+        ))
+    }
 }
 
 fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -128,7 +144,6 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
             .into_iter()
             .filter_map(|(member, server)| eligibility::check_filters(member, server)),
     );
-    objections.extend(eligibility::check_events(switchover));
 
     let differs = ["version", "datadir"].into_iter().find(|name| {
         let value = |server: &'_ Server| {
@@ -231,7 +246,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
             promote: vec![hand_over(to, candidate, ready)],
             after: following
                 .iter()
-                .map(|sibling| follow(request, sibling.0))
+                .map(|(member, server)| awaited_unless_delayed(follow(request, member), server))
                 .collect(),
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,
@@ -242,17 +257,24 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
     })
 }
 
-fn has_gtids(server: &Server) -> bool {
+pub(super) fn has_gtids(server: &Server) -> bool {
     server.executed_gtids().is_some() && server.channels.iter().all(|channel| channel.by_gtid)
 }
 
 /// Where a replica that has lost its source has stopped; `None` while it may continue. The offset
 /// is padded, so that positions can be compared as strings.
 pub(super) fn final_position(channel: &Channel) -> Option<String> {
-    if !channel.is_idle || channel.is_receiving() {
+    if channel.is_receiving() {
         return None;
     }
-    let (file, offset) = channel.applied.as_ref()?;
+    let (file, offset) = if channel.has_delayed_transactions() {
+        // It keeps its relay log.
+        channel.received_position.as_ref()?
+    } else if channel.is_idle {
+        channel.applied.as_ref()?
+    } else {
+        return None;
+    };
     Some(format!("{file}:{offset:010}"))
 }
 
@@ -272,6 +294,7 @@ fn check_furthest(failover: &Failover<'_>) -> Vec<Objection> {
             ),
             (Some(own), Some(other)) if own > other => Some(not_most_advanced(
                 name,
+                server,
                 format!("{name} is at {own}, {candidate} at {other}"),
             )),
             (Some(_), _) => None,
@@ -284,7 +307,7 @@ fn stopped_at(member: &MemberServer, server: &Server) -> Check {
     let name = &member.pod.name;
     let position = position_of(server).unwrap_or_default();
     PromotionCheck::StoppedAt { position }
-        .of(name, format!("{name} has applied all that it has received"))
+        .of(name, format!("{name} has stopped at its planned position"))
 }
 
 /// Whether the scripts persist the read-only setting. The primary's data will start in the
@@ -318,12 +341,22 @@ fn stop_writes(primary: &MemberServer, candidate: &Server) -> Step {
     )
 }
 
-fn wait_for_end(primary: &MemberServer, replica: &MemberServer) -> Step {
+fn wait_for_end(primary: &MemberServer, replica: &MemberServer, server: &Server) -> Step {
+    let operation = if server.is_delayed() {
+        operations::WAIT_FOR_RECEIPT
+    } else {
+        operations::WAIT_FOR_POSITION
+    };
+    let verb = if server.is_delayed() {
+        "receive"
+    } else {
+        "apply"
+    };
     let effect = Effect::Pipe {
         from: primary.process(operations::END_POSITION.with(&[])),
-        into: replica.process(operations::WAIT_FOR_POSITION.with(&[])),
+        into: replica.process(operation.with(&[])),
         description: format!(
-            "wait for {} to apply all transactions of {}",
+            "wait for {} to {verb} all transactions of {}",
             replica.pod.name, primary.pod.name
         ),
     };

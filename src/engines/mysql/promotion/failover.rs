@@ -11,8 +11,8 @@
 //!          again, and it replicates from the new primary unless it has unreplicated transactions
 //! ```
 
+use super::delayed::{self, not_most_advanced};
 use super::{Failover, eligibility, semi_sync_settings, steps};
-use crate::engine::replication::not_most_advanced;
 use crate::engine::script::probe_argv;
 use crate::engine::{
     DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers,
@@ -23,7 +23,7 @@ use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Known, Objection, Probe, Rule, is_at};
 use crate::phrase::{count, kubectl, text};
-use crate::plan::{Step, Timeout};
+use crate::plan::{Step, Summary, Timeout};
 
 /// The ID of the probe for unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
@@ -187,16 +187,8 @@ impl Failover<'_> {
                 );
             }
 
-            if channel.delay_seconds > 0 {
-                let reason = format!(
-                    "{name} applies transactions with a delay of {}s",
-                    channel.delay_seconds
-                );
-                objections.push(
-                    Rule::Replicating
-                        .permanent(reason)
-                        .requirement("replicas must not have a configured delay"),
-                );
+            if channel.has_delayed_transactions() && name == self.candidate_name() {
+                objections.push(delayed::refuse_candidate(name, server));
             }
 
             if !channel.is_applying() {
@@ -237,6 +229,7 @@ impl Failover<'_> {
             (!missing.is_empty()).then(|| {
                 not_most_advanced(
                     other,
+                    server,
                     format!("{other} has transactions that {name} does not have: {missing}"),
                 )
             })
@@ -299,13 +292,6 @@ impl Failover<'_> {
             ));
         }
 
-        if let Some(events) = &self.candidate.events {
-            notes.push(text!(
-                "enable the scheduled events on {name} afterwards, and disable them on {from}: \
-                 {events}"
-            ));
-        }
-
         let mut before = Vec::new();
         let mut interim_notes = Vec::new();
         if saves_credentials {
@@ -317,8 +303,7 @@ impl Failover<'_> {
         }
 
         Promotion {
-            summary: describe_data_loss(from, name, &loss)
-                + &self.errant_warning().unwrap_or_default(),
+            summary: self.summary(from, &loss),
             notes,
             interim_notes,
             before,
@@ -326,7 +311,12 @@ impl Failover<'_> {
             after: self
                 .siblings
                 .iter()
-                .map(|(member, _)| steps::replicate_from(member, to, self.candidate))
+                .map(|(member, server)| {
+                    delayed::awaited_unless_delayed(
+                        steps::replicate_from(member, to, self.candidate),
+                        server,
+                    )
+                })
                 .collect(),
             details: FailoverDetails {
                 unreplicated: Unreplicated {
@@ -379,9 +369,17 @@ impl Failover<'_> {
         };
         let errant = self.siblings.iter().find_map(|(_, sibling)| own(sibling))?;
         Some(format!(
-            "; {} has ERRANT transactions ({errant}), which all members then get",
+            "{} has ERRANT transactions ({errant}), which all members then get",
             self.candidate_name()
         ))
+    }
+
+    fn summary(&self, from: &str, loss: &DataLoss) -> Summary {
+        let mut summary = describe_data_loss(from, self.candidate_name(), loss);
+        if let Some(warning) = self.errant_warning() {
+            summary.add_to_data(&warning);
+        }
+        summary
     }
 
     /// Returns the unreplicated transactions of the failed primary, as far as they could be
@@ -471,20 +469,18 @@ fn transactions(number: u64) -> String {
     count(number, "committed transaction")
 }
 
-fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
+fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> Summary {
     match &loss.transactions {
-        Known::Value(0) => {
-            format!("failover from {from} without data loss: {to} has all of its transactions")
-        }
-        Known::Value(number) => format!(
+        Known::Value(0) => Summary::promising(format!(
+            "failover from {from} without data loss: {to} has all of its transactions"
+        )),
+        Known::Value(number) => Summary::of_data(format!(
             "failover discards data that exists only on {from}: {}",
             transactions(*number)
-        ),
-        Known::Unknown(why) => {
-            format!(
-                "failover discards all transactions that exist only on {from}; their number is \
-                 unknown ({why})"
-            )
-        }
+        )),
+        Known::Unknown(why) => Summary::of_data(format!(
+            "failover discards all transactions that exist only on {from}; their number is unknown \
+             ({why})"
+        )),
     }
 }

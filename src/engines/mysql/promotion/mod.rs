@@ -20,7 +20,9 @@
 //! failover (`failover`).
 
 mod check;
+mod delayed;
 mod eligibility;
+mod events;
 mod exchange;
 mod failover;
 mod repair;
@@ -29,16 +31,16 @@ pub(super) mod steps;
 
 #[cfg(test)]
 mod tests;
-use super::semi_sync;
 use super::server::Server;
+use super::{preconditions, semi_sync};
 use crate::engine::probed::ProbedPods;
 use crate::engine::replication::{self, Replication};
 use crate::engine::{
     FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
     SwitchoverPath,
 };
-use crate::model::PodName;
-use crate::plan::Step;
+use crate::model::{PodName, Rule};
+use crate::plan::{Step, Summary};
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
 pub(super) use failover::measure_data_loss;
@@ -72,16 +74,24 @@ impl Replication for Server {
 /// The methods by which a replica replaces the primary.
 pub(super) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(|answers, request, from| {
-        replication::with_primary(answers, request, from, switchover)
+        replication::with_primary(answers, request, from, |members: &Switchover<'_>| {
+            members.with_preconditions(switchover(members))
+        })
     }),
     exchange: Some(|answers, request, from| {
-        replication::with_primary(answers, request, from, exchange::switchover)
+        replication::with_primary(answers, request, from, |members: &Switchover<'_>| {
+            members.with_preconditions(exchange::switchover(members))
+        })
     }),
     failover: Some(|answers, request, failed| {
-        replication::without_primary(answers, request, failed, failover)
+        replication::without_primary(answers, request, failed, |members: &Failover<'_>| {
+            members.with_common_notes(failover(members))
+        })
     }),
     failover_by_exchange: Some(|answers, request, failed| {
-        replication::without_primary(answers, request, failed, exchange::failover)
+        replication::without_primary(answers, request, failed, |members: &Failover<'_>| {
+            members.with_common_notes(exchange::failover(members))
+        })
     }),
     ..PromotionMethods::NONE
 };
@@ -106,7 +116,63 @@ fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     Promotion::unless_refused(failover.objections(), || failover.promotion())
 }
 
+impl Failover<'_> {
+    fn with_common_notes<Details>(&self, mut promotion: Promotion<Details>) -> Promotion<Details> {
+        promotion
+            .notes
+            .extend(delayed::notes(self.request, &self.siblings));
+        promotion.notes.extend(events::disabled_note(
+            self.request.new_primary(),
+            self.candidate,
+        ));
+        // Only the failed primary could list them.
+        promotion
+            .interim_notes
+            .push("any binary log consumer without GTIDs loses its position".into());
+        promotion
+    }
+}
+
 impl Switchover<'_> {
+    /// Completes any method that replaces a running primary.
+    fn with_preconditions<Details>(&self, mut promotion: Promotion<Details>) -> Promotion<Details> {
+        let from = &self.from.pod.name;
+        promotion.objections.extend(preconditions::objections(
+            self.answers,
+            self.probed_pods,
+            from,
+            Rule::Replicating,
+        ));
+        for (member, server) in self.replicas() {
+            promotion
+                .objections
+                .extend(preconditions::check_applier(&member.pod.name, server));
+        }
+        promotion
+            .notes
+            .extend(delayed::notes(self.request, &self.siblings));
+        promotion
+            .interim_notes
+            .extend(preconditions::untested_logins_note(
+                self.answers,
+                self.probed_pods,
+                from,
+            ));
+
+        // Only an exchange stops servers.
+        if self.request.exchange.is_some() {
+            promotion.before.extend(preconditions::flush(
+                &self.request.candidate,
+                self.candidate,
+            ));
+            promotion
+                .before
+                .extend(preconditions::flush(self.from, self.primary));
+        }
+        events::carry(self, &mut promotion);
+        promotion
+    }
+
     /// Semi-synchronous commits would wait for the old primary, so its replication must be verified
     /// before the promotion.
     fn can_use_fast_path(&self) -> bool {
@@ -124,7 +190,7 @@ impl Switchover<'_> {
             ..steps::promote(self)
         };
         Promotion {
-            summary: "no data loss; writes pause for about a second".to_owned(),
+            summary: Summary::lossless("writes pause for about a second"),
             fence: Vec::new(),
             promote: vec![
                 steps::fence_and_catch_up(self),
@@ -149,10 +215,9 @@ impl Switchover<'_> {
             0
         };
         Promotion {
-            summary:
-                "no data loss; writes pause for a few seconds while the candidate applies the last \
-                 transactions"
-                    .to_owned(),
+            summary: Summary::lossless(
+                "writes pause for a few seconds while the candidate applies the last transactions",
+            ),
             notes: eligibility::notes(self),
             before: vec![steps::test_connection(self)],
             fence: [steps::fence(self), steps::catch_up(self)]

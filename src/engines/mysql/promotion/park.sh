@@ -3,14 +3,12 @@
 action=$1
 
 prefix=kubectl-stateful.
-sql "$stop_replica;"
-file=$(replica_status Relay_ _Log_File)
-offset=$(replica_status Exec_ _Log_Pos)
+stop_at_position
 case $file in '' | *[!A-Za-z0-9_.-]*) failed "its position is unknown" ;; esac
 case $action:$file in
   park:"$prefix"*) ;;
-  park:*) sql "$change_source ${option_prefix}_LOG_FILE = '$prefix$file', ${option_prefix}_LOG_POS = $offset;" ;;
-  *:"$prefix"*) sql "$change_source ${option_prefix}_LOG_FILE = '${file#"$prefix"}', ${option_prefix}_LOG_POS = $offset; $start_replica;" ;;
-  *) sql "$start_replica;" ;;
+  park:*) set_position "$prefix$file" "$offset" ;;
+  *:"$prefix"*) set_position "${file#"$prefix"}" "$offset" ;;
 esac
+if [ "$action" = resume ]; then sql "$start_replica;"; fi
 ok

@@ -2,7 +2,7 @@
 
 use super::check::has_all_transactions;
 use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
-use super::{PromotionCheck, failover, steps};
+use super::{PromotionCheck, events, failover, steps};
 use crate::engine::condition::Condition;
 use crate::engine::{
     FailedPrimary, HelperTask, MemberServer, ProbeAnswers, Promotion, RepairDetails, RepairRequest,
@@ -133,6 +133,7 @@ pub(in crate::engines::mysql) fn repair(
 
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.details.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
+        repair.notes.extend(events::disabled_note(to, primary));
     }
     Some(repair)
 }

@@ -1,7 +1,7 @@
 //! The steps of a switchover.
 
 use super::semi_sync_settings::{self, Flags};
-use super::{PromotionCheck, Switchover};
+use super::{PromotionCheck, Switchover, delayed};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::step;
 use crate::engine::{FailedPrimary, MemberServer, Promotion, SwitchoverDetails};
@@ -10,7 +10,9 @@ use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};
 use crate::model::{ContainerName, Objection, PodName, Rule};
 use crate::phrase::Text;
-use crate::plan::{AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Timeout, Undo};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Summary, Timeout, Undo,
+};
 
 /// Timeout of a command that changes roles.
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -85,7 +87,7 @@ pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
     let to = &switchover.request.candidate;
     let (host, port) = candidate_address(switchover);
     let effect = Effect::Pipe {
-        from: to.process(operations::ACCOUNT.with(&[])),
+        from: credentials(to),
         into: from.process(operations::TEST_CONNECTION.with(&[host, port])),
         description: format!(
             "check that {} can connect to {} as its replica",
@@ -278,12 +280,9 @@ pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
         ensures: vec![no_errant(from, to)],
         ..disconnect_clients(from)
     }];
-    steps.extend(
-        switchover
-            .siblings
-            .iter()
-            .map(|(member, _)| replicate_from(member, to, switchover.candidate)),
-    );
+    steps.extend(switchover.siblings.iter().map(|(member, server)| {
+        delayed::awaited_unless_delayed(replicate_from(member, to, switchover.candidate), server)
+    }));
     if let Some(last) = steps.last_mut() {
         last.ensures.push(replicates_from(from, to));
         last.ensures.extend(
@@ -567,9 +566,9 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion<Switcho
 
     Promotion {
         objections,
-        summary: "no data loss; the group changes its primary itself after running transactions \
-                  have ended"
-            .to_owned(),
+        summary: Summary::lossless(
+            "the group changes its primary itself after running transactions have ended",
+        ),
         promote: vec![promote],
         after: vec![disconnect_clients(from)],
         ..Promotion::default()

@@ -150,7 +150,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
         "db-2 would miss transactions"
     );
     assert_eq!(codes(MY, "cut"), ["replicating"]);
-    assert_eq!(codes(MY, "delayed"), ["replicating"]);
+    assert_eq!(codes(MY, "delayed"), [] as [&str; 0]);
     assert_eq!(
         codes(MY, "chained"),
         ["twoPrimaries", "replicating", "errant"]
@@ -695,7 +695,7 @@ fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
         );
         let loss = promotion.details.unreplicated.loss.expect("a failover");
         (
-            promotion.summary,
+            promotion.summary.data,
             loss.transactions.value().copied(),
             loss.bytes.value().copied(),
         )
@@ -739,7 +739,7 @@ fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
         );
         let loss = promotion.details.unreplicated.loss.expect("a failover");
         (
-            promotion.summary,
+            promotion.summary.data,
             loss.transactions.value().copied(),
             loss.bytes.value().copied(),
         )
@@ -811,7 +811,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     assert_eq!(codes(chained("other.example.com"), true), ["replicating"]);
     assert_eq!(
         codes(without_primary(MY, "delayed", UNCHANGED), true),
-        ["replicating"]
+        [] as [&str; 0]
     );
     assert_eq!(
         codes(without_primary(MY, "group-healthy", UNCHANGED), true),

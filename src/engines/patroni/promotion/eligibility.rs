@@ -91,7 +91,11 @@ fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Ve
     let leader_timeline = cluster
         .member(switchover.listed_leader())
         .and_then(|listed| listed.timeline);
+    let delayed = super::delayed_members(switchover.answers.topology);
     for listed in cluster.members.iter().filter(|listed| !listed.is_leader()) {
+        if delayed.contains(&listed.name.as_str()) {
+            continue;
+        }
         let name = identifier(&listed.name);
         if !listed.is_streaming() {
             let state = listed
@@ -149,8 +153,16 @@ pub(super) fn check_promotable(
     }
 }
 
-/// WAL replay is not paused on the candidate.
+/// WAL replay is neither paused nor delayed on the candidate.
 pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<Objection> {
+    if topology.is_delayed(pod) {
+        let reason = format!("{pod} delays WAL replay (recovery_min_apply_delay)");
+        return Some(
+            Rule::Replicating
+                .permanent(reason)
+                .requirement("the candidate must replay WAL without delay"),
+        );
+    }
     topology
         .member(pod)
         .is_some_and(|member| member.replay_paused)

@@ -13,7 +13,7 @@
 //! The old leader's pod may restart immediately: Patroni promotes its server only if it holds the
 //! lock, and rewinds it otherwise.
 
-use super::{Failover, eligibility, no_dcs, steps};
+use super::{Failover, eligibility, no_dcs, required_replicas, steps};
 use crate::engine::answer::identifier;
 use crate::engine::{DataLoss, FailoverDetails, MemberServer, Promotion, Redirect, Unreplicated};
 use crate::engines::patroni::rest::ClusterView;
@@ -47,10 +47,12 @@ impl Failover<'_> {
         objections.extend(servers.check_most_advanced());
         objections.extend(servers.check_disconnected());
         Ok(Promotion::unless_refused(objections, || {
-            self.promotion(DataLoss {
+            let promotion = self.promotion(DataLoss {
                 estimate: self.loss_estimate(cluster),
                 ..servers.data_loss()
-            })
+            });
+            let promotion = postgres::preconditions::in_failover(&servers, promotion);
+            postgres::wal_readers::in_failover_without_rejoin(&servers, promotion)
         }))
     }
 
@@ -125,12 +127,17 @@ impl Failover<'_> {
         );
         let summary = describe_data_loss(from, to, &loss);
         let mut notes = vec![
-            "Patroni updates its Services and pod labels itself".into(),
+            "Patroni updates its Services and pod labels; only permanent slots are kept".into(),
             text!(
                 "the leader lock keeps {from} from returning as a second leader: Patroni rewinds \
                  it (use_pg_rewind); if it cannot, re-clone it with `patronictl reinit`"
             ),
         ];
+        if required_replicas(self.answers, &self.request.candidate.name()).is_some() {
+            notes.push(text!(
+                "with synchronous_mode_strict, commits wait until a standby streams from {to}"
+            ));
+        }
         if self.is_paused() {
             notes.push(text!(
                 "Patroni remains paused: until `patronictl resume`, it neither restarts {from} nor \

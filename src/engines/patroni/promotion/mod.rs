@@ -28,7 +28,8 @@ use crate::engine::{
     FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
 };
 use crate::engines::postgres;
-use crate::model::{Objection, Rule};
+use crate::model::{Objection, PodName, Rule, SyncState, Topology};
+use crate::plan::Summary;
 pub(super) use steps::PromotionCheck;
 
 type Switchover<'a> = replication::Switchover<'a, ApiState>;
@@ -49,7 +50,9 @@ impl Replication for ApiState {
 /// Patroni decides the roles, so volumes are never exchanged.
 pub(super) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(|answers, request, from| {
-        replication::with_primary(answers, request, from, switchover)
+        let mut promotion = replication::with_primary(answers, request, from, switchover);
+        postgres::preconditions::add_to_patroni_switchover(answers, request, from, &mut promotion);
+        postgres::wal_readers::in_patroni_switchover(answers, request, from, promotion)
     }),
     failover: Some(|answers, request, failed| {
         replication::without_primary(answers, request, failed, failover)
@@ -65,8 +68,7 @@ fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
         );
         return Promotion::refused(vec![no_dcs(reason)]);
     };
-    let mut objections = eligibility::objections(switchover, cluster);
-    objections.extend(postgres::check_unlogged_tables(switchover.answers));
+    let objections = eligibility::objections(switchover, cluster);
     Promotion::unless_refused(objections, || switchover.promotion())
 }
 
@@ -74,6 +76,25 @@ fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     failover
         .plan()
         .unwrap_or_else(|objection| Promotion::refused(vec![objection]))
+}
+
+/// Patroni sets `synchronous_standby_names` only on its leader, so the synchronous mode shows in
+/// the role of a standby. In strict mode, a new leader commits only with at least one standby.
+/// <https://patroni.readthedocs.io/en/latest/replication_modes.html#synchronous-mode>
+pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) -> Option<u32> {
+    match answers.topology.member(member)?.sync? {
+        SyncState::Sync | SyncState::Quorum => Some(1),
+        SyncState::Async | SyncState::Potential => None,
+    }
+}
+
+/// The names in Patroni of the delayed standbys, which follow a new leader only after their delay.
+fn delayed_members(topology: &Topology) -> Vec<&str> {
+    let members = topology.members.iter();
+    members
+        .filter(|member| topology.is_delayed(&member.pod))
+        .map(|member| member.name.as_deref().unwrap_or(member.pod.as_str()))
+        .collect()
 }
 
 fn no_dcs(reason: String) -> Objection {
@@ -97,17 +118,31 @@ impl Switchover<'_> {
 
     fn promotion(&self) -> Promotion<SwitchoverDetails> {
         let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
+        let mut clients = format!(
+            "writes pause for a few seconds: Patroni shuts down PostgreSQL on {from}, and promotes \
+             {to}"
+        );
+        let mut after = Vec::new();
+        if self.answers.topology.sync.is_some() {
+            clients += "; commits may then wait for a synchronous standby";
+            after.push(steps::wait_for_commits(&self.request.candidate));
+        }
+        let steps_until_commits = after.len();
+        after.push(steps::wait_for_replicas(self));
+
         Promotion {
-            summary: format!(
-                "no data loss unless {to} loses its connection meanwhile; writes pause for a few \
-                 seconds: Patroni shuts down PostgreSQL on {from}, and promotes {to}"
-            ),
+            summary: Summary {
+                promise: format!("no data loss unless {to} loses its connection meanwhile"),
+                clients,
+                ..Summary::default()
+            },
             notes: vec!["Patroni updates its Services and pod labels itself".into()],
             before: vec![steps::test_api_access(self.from)],
             promote: vec![steps::request_switchover(self)],
-            after: vec![steps::wait_for_replicas(self)],
+            after,
             details: SwitchoverDetails {
                 redirect: Redirect::ByFailoverManager,
+                steps_until_commits,
                 ..SwitchoverDetails::default()
             },
             ..Promotion::default()

@@ -2,14 +2,12 @@
 # as streaming for a minute, and Patroni would promote that standby without the last transactions.
 require_streaming() {
   standby=$1
-  host=
-  query() { psql -XAtqw ${host:+-h "$host"} -U "${user:-postgres}" -d postgres "$@"; }
-  query -c '' 2>/dev/null || host=127.0.0.1
+  login_psql -c '' 2>/dev/null || find_login || exit_on_error "$login_code" "$login_errors"
   # The commit of a transaction with an ID writes WAL, also if no client does.
-  before=$(query -c 'SELECT pg_current_wal_lsn() FROM txid_current()') || again
+  before=$(login_psql -c 'SELECT pg_current_wal_lsn() FROM txid_current()') || again
   for pause in 0.2 0.3 0.5 1 2 0; do
     # Any standby can connect under that name, so all that have it must confirm.
-    confirmed=$(query -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$standby'
+    confirmed=$(login_psql -c "SELECT 1 FROM pg_stat_replication WHERE application_name = '$standby'
       HAVING bool_and((flush_lsn > '$before') IS TRUE)") || again
     if [ -n "$confirmed" ]; then return; fi
     sleep "$pause"

@@ -8,7 +8,7 @@ use crate::engine::{MemberServer, ProbeAnswers};
 use crate::engines::patroni::operations;
 use crate::model::{Known, Member, Role, Topology, Verdict};
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, MemberIs, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of the test request.
 const TEST_REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -96,16 +96,29 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     }
 }
 
+/// Waits until the new leader has the synchronous standbys that Patroni has configured for it.
+pub(super) fn wait_for_commits(leader: &MemberServer) -> Step {
+    let description = format!("wait until {} can commit", name(leader));
+    let undo = Undo::NotNeeded {
+        why: "it changes nothing".to_owned(),
+    };
+    Step {
+        ensures: vec![Check::Member(leader.name(), MemberIs::Committing)],
+        ..Step::idempotent(Effect::Wait { description }, undo, REPLICATION_TIMEOUT)
+    }
+}
+
 /// Waits until all other members stream from the new leader.
 pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
     let to = &switchover.request.candidate;
+    let ignored = super::delayed_members(switchover.answers.topology).join(",");
     let description = format!("wait for all other members to stream from {}", name(to));
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: to.poll(
             description,
-            operations::WAIT_FOR_REPLICAS.with(&[switchover.listed_candidate(), ""]),
+            operations::WAIT_FOR_REPLICAS.with(&[switchover.listed_candidate(), &ignored]),
         ),
         applied_when: AppliedWhen::Idempotent,
         ensures: switchover
@@ -157,11 +170,10 @@ pub(super) fn request_failover(failover: &Failover<'_>) -> Step {
 /// Waits until all available members stream from the new leader.
 pub(super) fn wait_for_remaining_replicas(failover: &Failover<'_>) -> Step {
     let to = &failover.request.candidate;
-    let failed_primary = if failover.rejoins() {
-        ""
-    } else {
-        failover.failed_primary.pod.as_str()
-    };
+    let mut ignored = super::delayed_members(failover.answers.topology);
+    if !failover.rejoins() {
+        ignored.push(failover.failed_primary.pod.as_str());
+    }
     let future_replicas = failover.future_replicas();
     Step {
         when: When::Always,
@@ -172,7 +184,7 @@ pub(super) fn wait_for_remaining_replicas(failover: &Failover<'_>) -> Step {
                 few(&future_replicas),
                 name(to)
             ),
-            operations::WAIT_FOR_REPLICAS.with(&[failover.listed_candidate(), failed_primary]),
+            operations::WAIT_FOR_REPLICAS.with(&[failover.listed_candidate(), &ignored.join(",")]),
         ),
         applied_when: AppliedWhen::Idempotent,
         ensures: future_replicas
@@ -236,6 +248,9 @@ fn judge_streams_from(member: &Member, leader: &str, topology: &Topology) -> Ver
     };
     if member.role == Known::Value(Role::Primary) {
         return Verdict::broken(format!("{pod} and {leader} both accept writes"));
+    }
+    if topology.is_delayed(pod) {
+        return Verdict::Holds;
     }
     let is_receiving = member.receiving == Some(Known::Value(true));
     match (member.timeline, primary.timeline) {

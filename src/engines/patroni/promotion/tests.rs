@@ -9,7 +9,7 @@ use crate::engine::{
 };
 use crate::engines::tests::{pod, probe_stdout, recorded};
 use crate::model::{Answer, Known, Pod, ProbeOutput, Verdict, Workload};
-use crate::plan::{Effect, EngineCheck, ObjectRef, Undo};
+use crate::plan::{Check, Effect, EngineCheck, MemberIs, ObjectRef, Undo};
 
 const NAMES: [&str; 3] = ["pg-0", "pg-1", "pg-2"];
 
@@ -131,7 +131,10 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     );
     assert_eq!(
         descriptions(&promotion.after),
-        ["wait for all other members to stream from pg-1"]
+        [
+            "wait until pg-1 can commit",
+            "wait for all other members to stream from pg-1"
+        ]
     );
     assert!(
         promotion.fence.is_empty() && promotion.details.redirect == Redirect::ByFailoverManager
@@ -152,6 +155,21 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
         by.effect.to_string(),
         "check that pg-0 remains the leader and no switchover is pending"
     );
+}
+
+#[test]
+fn in_synchronous_mode_the_pause_lasts_until_the_new_leader_can_commit() {
+    let planned = promotion("sync", UNCHANGED, "pg-2");
+    assert_eq!(planned.details.steps_until_commits, 1);
+    assert_eq!(
+        planned.after[0].ensures,
+        [Check::Member("pg-2".into(), MemberIs::Committing)]
+    );
+
+    with_answers(&outputs("sync", UNCHANGED), |answers| {
+        assert_eq!(super::required_replicas(answers, &"pg-2".into()), Some(1));
+        assert_eq!(super::required_replicas(answers, &"pg-1".into()), None);
+    });
 }
 
 #[test]
@@ -418,16 +436,18 @@ fn the_data_loss_is_measured_on_the_old_leader_or_estimated_by_patronis_lag() {
     assert!(
         unknown
             .summary
+            .data
             .contains("cannot be measured (no container is running in pg-0)"),
         "{}",
-        unknown.summary
+        unknown.summary.data
     );
     assert!(
         unknown
             .summary
+            .data
             .contains("pg-1 lacks at least 32Ki of the WAL that Patroni last recorded"),
         "{}",
-        unknown.summary
+        unknown.summary.data
     );
     let loss = unknown.details.unreplicated.loss.expect("a failover");
     assert_eq!(
@@ -435,7 +455,7 @@ fn the_data_loss_is_measured_on_the_old_leader_or_estimated_by_patronis_lag() {
         Known::unknown("no container is running in pg-0")
     );
     let measured = r#"{"from":"0/4000000","end":"0/4000900","commits":3,"said":""}"#;
-    let summary = failover(&[PAUSED], Some(measured), true).summary;
+    let summary = failover(&[PAUSED], Some(measured), true).summary.data;
     assert!(
         summary.contains("3 committed transactions") && summary.contains("last recorded"),
         "{summary}"

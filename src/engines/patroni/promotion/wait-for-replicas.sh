@@ -1,6 +1,6 @@
-# Checks that all members stream from the leader $leader_name on its timeline, except the member
-# $ignored_member, if given.
-leader_name=$1 ignored_member=${2-}
+# Checks that all members stream from the leader $leader_name on its timeline, except those in
+# $ignored_members, which has commas between them.
+leader_name=$1 ignored_members=${2-}
 
 list=$(fetch "$base/cluster" | tr '{' '\n' | lines_like '*"role": *')
 # Prints the value of the key $1 in the member $2.
@@ -13,7 +13,7 @@ if [ "$(field name "$leader")" != "$leader_name" ]; then again "$leader_name is 
 timeline=$(field timeline "$leader")
 while IFS= read -r member; do
   name=$(field name "$member") state=$(field state "$member")
-  if [ "$name" = "$leader_name" ] || [ "$name" = "$ignored_member" ]; then continue; fi
+  case ",$leader_name,$ignored_members," in *",$name,"*) continue ;; esac
   case "$state $(field timeline "$member")" in
     "streaming $timeline" | "running $timeline") ;;
     *) again "not streaming on timeline $timeline yet: $name ($state)" ;;

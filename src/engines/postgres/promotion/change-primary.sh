@@ -11,4 +11,8 @@ set_settings log_min_messages fatal primary_conninfo "$conninfo" primary_slot_na
 reload
 restore_setting log_min_messages
 reload
+# While replay waits for its delay, the WAL receiver would stay with the old server, and keep its slot there active.
+receiver=$(sql -c "SELECT pid FROM pg_stat_wal_receiver
+  WHERE sender_host <> '$primary_host' AND current_setting('recovery_min_apply_delay') <> '0'")
+if [ -n "$receiver" ]; then kill -TERM "$receiver" || true; fi
 ok

@@ -21,6 +21,11 @@ pub(in crate::engines) enum PromotionCheck {
     SlotsDropped {
         slots: String,
     },
+    /// The standby retains the WAL that the consumers of these slots on `primary` still need.
+    RetainsWal {
+        primary: String,
+        slots: String,
+    },
     Primary,
     InRecovery,
     /// `started` is the start time of its process as the primary.
@@ -58,6 +63,9 @@ impl Condition for PromotionCheck {
         let own = with_server(all, pod, |server| match self {
             Self::SlotsExist { slots } => check_slots(pod, server, slots, true),
             Self::SlotsDropped { slots } => check_slots(pod, server, slots, false),
+            Self::RetainsWal { primary, slots } => with_server(all, primary, |primary| {
+                super::consumers::retains_wal(server, primary, slots)
+            }),
             Self::Primary => holds_if(!server.in_recovery, || format!("{pod} is a standby")),
             Self::InRecovery => holds_if(server.in_recovery, || format!("{pod} is the primary")),
             Self::RestartedAsStandby { candidate, started } => {
@@ -244,7 +252,8 @@ fn is_past_checkpoint(
     })
 }
 
-/// Holds when a standby streams from the new primary, on its timeline.
+/// Holds when a standby streams from the new primary, on its timeline. A delayed one does that only
+/// after its delay, and is not awaited.
 fn streams_from(
     pod: &str,
     standby: &Server,
@@ -253,6 +262,9 @@ fn streams_from(
 ) -> Verdict {
     if !standby.in_recovery {
         return Verdict::broken(format!("{pod} accepts writes: there are two primaries"));
+    }
+    if standby.is_delayed() {
+        return Verdict::Holds;
     }
     with_server(probed_pods, primary, |primary_server| {
         if is_streaming_from(pod, standby, primary_server, probed_pods) {

@@ -4,6 +4,7 @@
 #   $conninfo          the primary_conninfo
 #   $public_conninfo   the same without its password, which `as_standby` supplies
 #   $primary_server    a connection string for the superuser on the primary
+#   $source_wal_dir    the target of the link pg_wal of the other member, or empty
 #   $primary_identity  the result of IDENTIFY_SYSTEM
 dir=$1 primary_host=$2 primary_port=$3 slot=$4 input_file=$5
 shift 5
@@ -11,33 +12,19 @@ shift 5
 export LC_ALL=C
 unset PGOPTIONS
 wait_for_input "$input_file"
-from_hex "$(cat "$input_file")"
+read -r encoded_conninfo encoded_wal_dir <"$input_file" || [ -n "$encoded_conninfo" ]
+from_hex "$encoded_wal_dir"
+source_wal_dir=$decoded
+from_hex "$encoded_conninfo"
 conninfo=$decoded
 # Other users of the node can read command lines, so the password is passed in the environment.
-replication_password='' public_conninfo=$conninfo
-case " $conninfo" in *' password='*)
-  rest=" $conninfo" && public_conninfo=${rest%' password='*} rest=${rest##*' password='}
-  case $rest in \'*) end=\' rest=${rest#?} ;; *) end=' ' ;; esac
-  while [ -n "$rest" ]; do
-    letter=${rest%"${rest#?}"} rest=${rest#?}
-    case $letter in
-      "$end") break ;;
-      \\) letter=${rest%"${rest#?}"} rest=${rest#?} ;;
-    esac
-    replication_password=$replication_password$letter
-  done
-  public_conninfo="${public_conninfo# } ${rest# }" && public_conninfo=${public_conninfo% } ;;
-esac
+take_parameter password "$conninfo"
+replication_password=$parameter public_conninfo=$other_parameters
+use_replication_password() { if [ -n "$replication_password" ]; then export PGPASSWORD="$replication_password"; fi; }
 as_standby() (
-  if [ -n "$replication_password" ]; then export PGPASSWORD="$replication_password"; fi
+  use_replication_password
   "$@"
 )
-primary_server="host='$primary_host' port='$primary_port' user='${user:-postgres}' dbname=postgres"
-move_files() {
-  for file in "$1"/* "$1"/.[!.]*; do
-    case ${file##*/} in kubectl-stateful.* | lost+found | '*' | '.[!.]*') ;; *) mv "$file" "$2" ;; esac
-  done
-}
 # pg_rewind and pg_basebackup must run as the owner of the data directory.
 as_owner() {
   owner=$(stat -c %u "$dir")
@@ -59,4 +46,21 @@ until primary_identity=$(as_standby psql -XAtw -d "$public_conninfo replication=
   if [ "$tries" = 0 ]; then exit_on_error 1 "$primary_identity"; fi
   sleep 1
 done
-
+# Sets $primary_server for the role $1, with the TLS settings of the standby. Fails unless that is a superuser.
+try_primary_login() {
+  for login_database in postgres template1; do
+    primary_server="$public_conninfo host='$primary_host' hostaddr='' port='$primary_port' user='$1' dbname=$login_database application_name=kubectl-stateful"
+    if is_superuser=$(psql -XAtqw -d "$primary_server" -c 'SHOW is_superuser' 2>&1); then break; fi
+    case $is_superuser in *'database "postgres"'*) ;; *) return 1 ;; esac
+  done
+  case $is_superuser in on | *[[:space:]]on) ;; *) return 1 ;; esac
+}
+# The template of a standby may lack the login of the superuser, which may also be the role for replication.
+if ! try_primary_login "$user"; then
+  take_parameter user "$public_conninfo"
+  case $parameter in *[\\\']*) parameter=$user ;; esac
+  if as_standby try_primary_login "$parameter"; then
+    use_replication_password
+    try_primary_login "$parameter" || again "$primary_host no longer accepts the login"
+  fi
+fi

@@ -1,6 +1,6 @@
 # Returns the primary_conninfo for a standby of this new primary, based on this server's previous
 # primary_conninfo. The checkpoint is for pg_rewind, which reads the source server's latest
-# checkpoint.
+# checkpoint. If pg_wal is a link, its target is returned as a second word.
 primary_host=$1 primary_port=$2 standby_name=$3
 
 sql -c CHECKPOINT
@@ -14,7 +14,7 @@ END
   }
   name=$(env_or_file POSTGRES_REPLICATION_USER POSTGRESQL_REPLICATION_USER REPLICATION_USER)
   secret=$(env_or_file POSTGRES_REPLICATION_PASSWORD POSTGRESQL_REPLICATION_PASSWORD REPLICATION_PASSWORD)
-  if [ -z "$name" ]; then name=${user:-postgres} secret=${PGPASSWORD-}; fi
+  if [ -z "$name" ]; then name=$user secret=${PGPASSWORD-}; fi
   name=$(quote "$name")
   secret=$(quote "$secret")
   current="user=$name password=$secret"
@@ -22,4 +22,5 @@ fi
 conninfo=$(rewrite_conninfo "$current" "host='$primary_host' hostaddr='' port='$primary_port' application_name='$standby_name'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
 encoded=$(to_hex "$conninfo")
+if [ -L "$dir/pg_wal" ]; then encoded="$encoded $(to_hex "$(readlink -f "$dir/pg_wal")")"; fi
 ok "$encoded"

@@ -1,15 +1,10 @@
 //! Objections to promoting a standby, and notes for the plan.
 
 use super::{Switchover, names, wal_end};
+use crate::engine::replication::check_dns_name;
 use crate::engines::postgres::server::Server;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::{Text, bytes, text};
-
-/// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
-const MAX_UNARCHIVED_FILES: u64 = 16;
-
-/// The plan warns about open transactions at least this old (ms): the switchover rolls them back.
-const LONG_TRANSACTION_MS: i64 = 30_000;
 
 /// Reads one setting of a server.
 pub(super) type Setting = fn(&Server) -> Option<&str>;
@@ -36,7 +31,7 @@ pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 9] = [
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 7] = [
         check_version,
         check_sibling_lag,
         check_system_id_and_timeline,
@@ -44,8 +39,6 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         check_settings,
         check_connections,
         check_sync_standbys,
-        check_logical_slots,
-        check_archiver,
     ];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
@@ -56,9 +49,6 @@ pub(super) fn manager_objections(switchover: &Switchover<'_>) -> Vec<Objection> 
         check_sibling_lag,
         check_system_id_and_timeline,
         check_streaming,
-        check_no_backup,
-        check_logical_slots,
-        check_archiver,
     ];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
@@ -376,27 +366,10 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
     }
 
     if switchover.host().is_none() {
-        objections.push(
-            Rule::Clients
-                .permanent(format!("{name} has no DNS name"))
-                .requirement("standbys need a stable name to connect to"),
-        );
+        objections.extend(check_dns_name(&switchover.request.candidate));
     }
 
-    objections.extend(check_no_backup(switchover));
     objections
-}
-
-fn check_no_backup(switchover: &Switchover<'_>) -> Vec<Objection> {
-    if !switchover.primary.is_backed_up() {
-        return Vec::new();
-    }
-    let reason = format!("a base backup of {} is running", switchover.from.pod.name);
-    vec![
-        Rule::Backup
-            .transient(reason)
-            .requirement("the switchover would abort it"),
-    ]
 }
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
@@ -425,81 +398,9 @@ fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
     ]
 }
 
-fn check_logical_slots(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let logical: Vec<&str> = switchover
-        .primary
-        .slots
-        .iter()
-        .filter(|slot| slot.slot_type == "logical")
-        .map(|slot| slot.slot_name.as_str())
-        .collect();
-    if logical.is_empty() {
-        return Vec::new();
-    }
-    vec![
-        Rule::Subscribers
-            .permanent(format!(
-                "{} has logical slots: {}",
-                switchover.from.pod.name,
-                logical.join(", ")
-            ))
-            .requirement(
-                "logical slots do not move to the new primary: subscribers would miss changes",
-            ),
-    ]
-}
-
-/// A clean shutdown waits until all WAL is archived.
-fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let backlog = switchover
-        .primary
-        .unarchived_files()
-        .filter(|files| *files > MAX_UNARCHIVED_FILES);
-    let is_failing = switchover
-        .primary
-        .archiver
-        .as_ref()
-        .is_some_and(|archiver| archiver.fails == Some(true));
-    let is_enabled = matches!(
-        switchover.primary.settings.archive_mode.as_deref(),
-        Some("on" | "always")
-    );
-    if !is_enabled || (backlog.is_none() && !is_failing) {
-        return Vec::new();
-    }
-
-    let reason = match backlog {
-        Some(files) => format!(
-            "{files} WAL files are waiting to be archived on {}",
-            switchover.from.pod.name
-        ),
-        None => format!("{} cannot archive its WAL", switchover.from.pod.name),
-    };
-    vec![
-        Rule::Archive
-            .transient(reason)
-            .requirement(format!(
-                "at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives \
-                 all WAL first"
-            ))
-            .fix("repair archive_command first"),
-    ]
-}
-
 /// Returns the notes on the new primary.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let mut notes = Vec::new();
-    if let Some(prepared) = switchover
-        .primary
-        .prepared
-        .as_ref()
-        .filter(|prepared| prepared.count > 0)
-    {
-        notes.push(text!(
-            "prepared transactions that keep their locks on the new primary: {}",
-            prepared.count
-        ));
-    }
     if let Some(setting) = switchover.new_synchronous_standby_names() {
         let to = &switchover.request.candidate.pod.name;
         notes.push(text!(
@@ -513,17 +414,6 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
 pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<Text> {
     let mut notes = Vec::new();
     let from = &switchover.from.pod.name;
-    if let Some(age) = switchover
-        .primary
-        .oldest_transaction_ms
-        .filter(|age| *age >= LONG_TRANSACTION_MS)
-    {
-        notes.push(text!(
-            "a transaction on {from} is {}s old and will be rolled back",
-            age / 1000
-        ));
-    }
-
     if switchover
         .candidate
         .count_sessions()

@@ -10,7 +10,7 @@
 
 use super::check::PromotionCheck;
 use super::steps::{self, REJOIN_TIMEOUT, REPLICATION_TIMEOUT};
-use super::{Failover, Switchover, check_unlogged_tables, eligibility};
+use super::{Failover, Switchover, eligibility};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
 use crate::engine::replication::Responding;
@@ -19,7 +19,8 @@ use crate::engine::{
 };
 use crate::engines::postgres::operations;
 use crate::engines::postgres::server::Server;
-use crate::plan::{Effect, Step};
+use crate::engines::postgres::slots::is_member_slot;
+use crate::plan::{Effect, Step, Summary};
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let from = switchover.from;
@@ -31,7 +32,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         .primary
         .slots
         .iter()
-        .filter(|slot| slot.slot_type == "physical");
+        .filter(|slot| is_member_slot(slot, switchover.primary, switchover.probed_pods));
     let slots: Vec<String> = physical.map(|slot| slot.slot_name.clone()).collect();
     let names = switchover
         .primary
@@ -59,11 +60,12 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let description = format!("promote the data of {candidate} once it has all WAL");
     let promote = to.command(description, operations::PROMOTE_AFTER_SHUTDOWN.with(&[]));
     let is_attached = steps::streams_from(candidate, primary);
-    let mut objections = eligibility::exchange_objections(switchover);
-    objections.extend(check_unlogged_tables(switchover.answers));
+    let objections = eligibility::exchange_objections(switchover);
     Promotion {
         objections,
-        summary: format!("no data loss; writes pause until {primary} has restarted and is ready"),
+        summary: Summary::lossless(format!(
+            "writes pause until {primary} has restarted and is ready"
+        )),
         interim_notes: eligibility::interim_notes(switchover, false),
         before,
         promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
@@ -100,8 +102,13 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         .siblings
         .iter()
         .filter_map(|(_, server)| server.settings.primary_slot_name.clone());
+    // The rejoin of the candidate finds the name of its slot in the settings on this volume.
+    let own_slot = match failover.candidate.configured_slot() {
+        Some(name) if failover.candidate.has_on_volume("primary_slot_name") => name.to_owned(),
+        Some(_) | None => failover.slot(&to.pod.name),
+    };
     let slots = slots
-        .chain([failover.slot(&to.pod.name)])
+        .chain([own_slot])
         .filter(|name| !name.is_empty())
         .collect();
     let mut before = Vec::from_iter(create_missing(to, failover.candidate, slots));
@@ -183,7 +190,9 @@ fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -
             .chain([&request.candidate])
             .all(|other| Some(other.pod.name.as_str()) != upstream)
     };
-    let direct = siblings.iter().filter(|(_, server)| is_direct(server));
+    let direct = siblings
+        .iter()
+        .filter(|(_, server)| is_direct(server) && !server.is_delayed());
 
     direct
         .map(|(member, _)| {

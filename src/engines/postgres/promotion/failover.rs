@@ -15,17 +15,18 @@ use serde::Deserialize;
 
 use super::steps::Address;
 use super::{Failover, eligibility, names, steps};
+use crate::engine::replication::check_dns_name;
 use crate::engine::script::probe_argv;
 use crate::engine::{
     AcceptedLoss, DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, ProbeAnswers,
     Promotion, Redirect, Unreplicated, answer,
 };
-use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server};
 use crate::engines::postgres::topology::ProbedPods;
+use crate::engines::postgres::{archive, operations};
 use crate::model::{Known, Objection, PodName, Probe, Rule, Verdict};
 use crate::phrase::{list, text};
-use crate::plan::Timeout;
+use crate::plan::{Summary, Timeout};
 
 /// Identifies the output of the data loss measurement.
 const DATA_LOSS_PROBE: &str = "postgres-remains";
@@ -81,14 +82,7 @@ impl Failover<'_> {
         for (member, server) in &self.siblings {
             objections.extend(self.check_can_replicate(&member.pod.name, server));
         }
-        if self.request.new_primary().host.is_none() {
-            let reason = format!("{} has no DNS name", self.candidate_name());
-            objections.push(
-                Rule::Clients
-                    .permanent(reason)
-                    .requirement("standbys need a stable name to connect to"),
-            );
-        }
+        objections.extend(check_dns_name(self.request.new_primary()));
         objections
     }
 
@@ -108,6 +102,18 @@ impl Failover<'_> {
                 {
                     None
                 }
+                // After a restart, a delayed standby receives no WAL until it has replayed its own.
+                (_, None) if server.is_delayed() => None,
+                (_, Some(_)) if server.is_delayed() => Some(
+                    Rule::Diverged
+                        .permanent(format!(
+                            "the delayed standby {other} has more WAL than {name}"
+                        ))
+                        .requirement("that WAL would be lost, and the standby would need a rebuild")
+                        .fix(format!(
+                            "set recovery_min_apply_delay = 0 on {other}, then use --to {other}"
+                        )),
+                ),
                 (Some(other_timeline), Some(other_lsn)) => Some(
                     Rule::Lag
                         .permanent(format!(
@@ -232,7 +238,7 @@ impl Failover<'_> {
         let matching = self
             .siblings
             .iter()
-            .filter(|(member, _)| is_listed(&member.pod.name))
+            .filter(|(member, server)| is_listed(&member.pod.name) && !server.is_delayed())
             .count();
         matching < crate::engines::postgres::sync::required_standbys(setting) as usize
     }
@@ -272,7 +278,9 @@ impl Failover<'_> {
         });
 
         let loss = self.data_loss();
-        let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".into()];
+        let mut notes = vec![
+            "unlogged tables are emptied; outside slots cannot be read, and may be lost".into(),
+        ];
         if self.blocks_commits() {
             notes.push(text!(
                 "commits on {} would wait for missing standbys: the failover clears \
@@ -452,35 +460,35 @@ pub(super) fn rejoin(
         timeout: RECLONE_TIMEOUT,
         why: format!("data that exists only on {from} is discarded"),
         rejoined_when: vec![steps::streams_from(from, &to.pod.name)],
-        after: Vec::new(),
+        after: Vec::from_iter(archive::report_gap(to, server)),
     }
 }
 
 /// Describes the data loss of a failover.
-pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
+pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> Summary {
     let estimate = loss
         .estimate
         .as_ref()
         .map(|estimate| format!("; {estimate}"))
         .unwrap_or_default();
     match (&loss.bytes, &loss.transactions) {
-        (Known::Value(0), _) => {
-            format!("failover from {from} without data loss: {to} has all of its WAL")
-        }
+        (Known::Value(0), _) => Summary::promising(format!(
+            "failover from {from} without data loss: {to} has all of its WAL"
+        )),
         (Known::Value(bytes), Known::Value(transactions)) => {
             let wal = crate::phrase::bytes(*bytes);
             let discarded = match transactions {
                 1 => format!("1 committed transaction ({wal} of WAL) that exists"),
                 number => format!("{number} committed transactions ({wal} of WAL) that exist"),
             };
-            format!("failover discards {discarded} only on {from}{estimate}")
+            Summary::of_data(format!(
+                "failover discards {discarded} only on {from}{estimate}"
+            ))
         }
-        (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
-            format!(
-                "failover discards any unreplicated transactions on {from}; the amount cannot be \
-                 measured ({why}){estimate}"
-            )
-        }
+        (Known::Unknown(why), _) | (_, Known::Unknown(why)) => Summary::of_data(format!(
+            "failover discards any unreplicated transactions on {from}; the amount cannot be \
+             measured ({why}){estimate}"
+        )),
     }
 }
 
@@ -517,6 +525,8 @@ pub(super) fn ready_to_promote(
             Ok(server) if streams_from_non_candidate(server, pod) => {
                 return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
             }
+            // The plan has compared a delayed standby, as far as that is possible.
+            Ok(server) if server.is_delayed() && name != pod => {}
             Ok(server) if server.wal_end().and(server.timeline()).is_none() => {
                 return Verdict::unknown(format!("WAL position of {name} is unknown"));
             }

@@ -10,7 +10,9 @@
 //!          dropped
 //! ```
 
+mod activation;
 mod check;
+mod consumers;
 mod eligibility;
 mod exchange;
 mod failover;
@@ -20,11 +22,12 @@ pub(super) mod repmgr;
 mod steps;
 mod unlogged;
 pub(super) mod wal_end;
+pub(in crate::engines) mod wal_readers;
 
 use self::names::SyncStandbys;
 pub(super) use self::steps::{Address, create_slots, replicate_from, streams_from};
-use super::Server;
 use super::topology::{Details, read_pods};
+use super::{Server, preconditions};
 use crate::engine::probed::ProbedPods;
 use crate::engine::replication::{self, Replication};
 use crate::engine::{
@@ -32,6 +35,7 @@ use crate::engine::{
     Promotion, PromotionMethods, PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
 };
 use crate::model::{Known, PodName, Probe};
+use crate::plan::Summary;
 
 #[cfg(test)]
 mod tests;
@@ -39,14 +43,14 @@ mod tests;
 pub(in crate::engines) use check::PromotionCheck;
 pub(in crate::engines) use failover::describe_data_loss;
 pub(super) use repair::repair;
-pub(in crate::engines) use unlogged::check_unlogged_tables;
+pub(super) use unlogged::check_unlogged_tables;
 
 /// The scripts of the probes that only a promotion runs.
 #[cfg(test)]
 pub(in crate::engines) const PROMOTION_PROBES: [&str; 2] =
     [failover::DATA_LOSS_SCRIPT, unlogged::SCRIPT];
 
-type Switchover<'a> = replication::Switchover<'a, Server>;
+pub(super) type Switchover<'a> = replication::Switchover<'a, Server>;
 pub(in crate::engines) type Failover<'a> = replication::Failover<'a, Server>;
 
 pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) -> Option<u32> {
@@ -67,12 +71,25 @@ impl Replication for Server {
 pub(in crate::engines) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(plan_switchover),
     exchange: Some(|answers, request, from| {
-        replication::with_primary(answers, request, from, exchange::switchover)
+        replication::with_primary(answers, request, from, |switchover: &Switchover<'_>| {
+            let mut promotion =
+                wal_readers::in_exchange(switchover, exchange::switchover(switchover));
+            preconditions::add_to_switchover(switchover, &mut promotion);
+            // The candidate stops too, while writes pause.
+            promotion.before.extend(preconditions::checkpoint(
+                &request.candidate,
+                switchover.candidate,
+            ));
+            promotion
+        })
     }),
     election: Some(plan_election),
     failover: Some(plan_failover),
     failover_by_exchange: Some(|answers, request, failed| {
-        replication::without_primary(answers, request, failed, exchange::failover)
+        replication::without_primary(answers, request, failed, |failover: &Failover<'_>| {
+            let promotion = preconditions::in_failover(failover, exchange::failover(failover));
+            wal_readers::in_failover_without_rejoin(failover, promotion)
+        })
     }),
     needs_election: repmgr::is_active,
     test_write: Some(steps::test_write),
@@ -84,7 +101,9 @@ pub(in crate::engines) fn plan_switchover(
     from: &MemberServer,
 ) -> Promotion<SwitchoverDetails> {
     replication::with_primary(answers, request, from, |switchover: &Switchover<'_>| {
-        switchover.promotion()
+        let mut promotion = wal_readers::in_switchover(switchover, switchover.promotion());
+        preconditions::add_to_switchover(switchover, &mut promotion);
+        promotion
     })
 }
 
@@ -93,7 +112,14 @@ pub(in crate::engines) fn plan_election(
     request: &PromotionRequest<'_>,
     from: &MemberServer,
 ) -> Promotion<ElectionDetails> {
-    replication::with_primary(answers, request, from, repmgr::election)
+    replication::with_primary(answers, request, from, |switchover: &Switchover<'_>| {
+        let mut promotion = wal_readers::in_election(switchover, repmgr::election(switchover));
+        promotion
+            .before
+            .extend(preconditions::checkpoint(from, switchover.primary));
+        preconditions::add_to_switchover(switchover, &mut promotion);
+        promotion
+    })
 }
 
 pub(in crate::engines) fn plan_failover(
@@ -114,7 +140,10 @@ fn failover(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
             Some(hint),
         );
     }
-    Promotion::unless_refused(failover.objections(), || failover.promotion())
+    Promotion::unless_refused(failover.objections(), || {
+        let promotion = preconditions::in_failover(failover, failover.promotion());
+        wal_readers::in_failover(failover, promotion)
+    })
 }
 
 /// Builds the probe for data that exists only on the old primary.
@@ -247,13 +276,12 @@ impl Switchover<'_> {
     fn promotion(&self) -> Promotion<SwitchoverDetails> {
         let (fast, why) = self.choose_path();
         let (pause, steps_until_commits) = self.write_pause(fast);
-        let mut objections = eligibility::objections(self);
-        objections.extend(check_unlogged_tables(self.answers));
+        let objections = eligibility::objections(self);
 
         Promotion {
             // Build the steps even if a safety check fails: the user can override it.
             objections,
-            summary: format!("no data loss; writes pause {pause} ({why})"),
+            summary: Summary::lossless(format!("writes pause {pause} ({why})")),
             notes: eligibility::notes(self),
             interim_notes: eligibility::interim_notes(self, fast),
             before: steps::before(self, fast),

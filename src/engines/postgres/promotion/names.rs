@@ -51,6 +51,10 @@ impl Switchover<'_> {
         let siblings = connected
             .filter(|name| self.application_name() != Some(*name) && is_named(name))
             .count();
+        let undelayed = self
+            .siblings
+            .iter()
+            .filter(|(_, server)| !server.is_delayed());
 
         SyncStandbys {
             required: if names.is_empty() {
@@ -58,7 +62,7 @@ impl Switchover<'_> {
             } else {
                 required_standbys(&setting) as usize
             },
-            siblings: siblings.min(self.siblings.len()),
+            siblings: siblings.min(undelayed.count()),
             old_primary: usize::from(is_named(&self.old_primary_application_name())),
             setting,
         }

@@ -34,36 +34,39 @@ rewind() {
   [ -e "$dir/PG_VERSION" ] && recover && as_owner pg_rewind --dry-run -D "$dir" --source-server="$primary_server" &&
     as_owner pg_rewind -D "$dir" --source-server="$primary_server"
 }
-# These paths mark the phases of a re-clone, so that an interrupted phase can be repeated.
-new=$dir/kubectl-stateful.new   # the copy is incomplete
-copy=$dir/kubectl-stateful.copy # the copy is complete, and the old files are moved to $old_data
-installing=$dir/kubectl-stateful.full # all old files are in $old_data; the new files are being moved to $dir
-old_data=$dir/kubectl-stateful.leaves
-converted=$dir/kubectl-stateful.converted # the rewind or re-clone is complete
-clone() {
-  if [ ! -e "$installing" ]; then
-    if [ ! -e "$copy" ]; then
-      rm -rf "$new"
-      needed=$(psql -XAtqw -d "$primary_server" -c 'SET search_path = pg_catalog' -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
-      free=$(df -Pk "$dir" | tail -n 1 | { read -r _ _ _ free _ && echo "$free"; })
-      if [ "$free" -le "$needed" ]; then
-        failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
-      fi
-      as_standby as_owner pg_basebackup -D "$new" -X stream -c fast ${slot:+-S "$slot"} -d "$public_conninfo"
-      mv "$new" "$copy"
-    fi
-    mkdir -p "$old_data"
-    move_files "$dir" "$old_data"
-    mv "$copy" "$installing"
+ask_primary() { psql -XAtqw -F ' ' -d "$primary_server" -c 'SET search_path = pg_catalog' -c "$1"; }
+# Prints the size in KiB of the tablespaces in $sizes that are on the file system of the directory $1.
+size_on() {
+  printf '%s\n' "$sizes" | {
+    sum=0
+    while read -r size location; do
+      if [ "$(stat -Lc %d "${location:-$dir}")" = "$(stat -Lc %d "$1")" ]; then sum=$((sum + size)); fi
+    done
+    echo "$sum"
+  }
+}
+require_space() {
+  needed=$(size_on "$1")
+  free=$(df -Pk "$1" | tail -n 1 | { read -r _ _ _ free _ && echo "$free"; })
+  if [ "$free" -le "$needed" ]; then
+    failed "$free KiB free in $1, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
   fi
-  move_files "$installing" "$dir"
-  : >"$converted"
-  rmdir "$installing"
+}
+clone() {
+  if ! is_backup_taken; then
+    tablespaces=$(ask_primary "SELECT location FROM pg_tablespace, pg_tablespace_location(oid) AS location WHERE location LIKE '/%'")
+    sizes=$(ask_primary "SELECT pg_tablespace_size(oid) / 1024, substring(pg_tablespace_location(oid) FROM '^/.*') FROM pg_tablespace")
+    prepare_places
+    require_space "$dir"
+    while IFS= read -r place; do require_space "$place"; done <"$places"
+    take_backup ${slot:+-S "$slot"}
+  fi
+  install_backup
 }
 method=unchanged
 # backup_label plus standby.signal means an earlier attempt finished. Crash recovery would now write divergent WAL.
 if [ -e "$dir/backup_label" ] && [ -e "$dir/standby.signal" ]; then : >"$converted"; fi
-if [ -e "$copy" ] || [ -e "$installing" ]; then
+if is_backup_taken; then
   clone
   method=re-cloned
 elif [ ! -e "$converted" ]; then

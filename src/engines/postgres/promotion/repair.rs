@@ -8,6 +8,7 @@ use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairDetails, RepairRequest};
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPods, read_pods};
+use crate::engines::postgres::{archive, slots};
 use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{kubectl, text};
 
@@ -44,7 +45,13 @@ pub(in crate::engines::postgres) fn repair(
         notes: diverged.iter().map(needs_rebuild).collect(),
         ..Promotion::default()
     };
+    let transfers: Vec<_> = standbys
+        .iter()
+        .filter(|(_, server)| server.has_wal_to_transfer(primary))
+        .map(|(member, _)| archive::transfer(member, to))
+        .collect();
     if detached.is_empty()
+        && transfers.is_empty()
         && !primary.in_recovery
         && !request.has_leftovers
         && request.fenced.is_none()
@@ -110,7 +117,12 @@ pub(in crate::engines::postgres) fn repair(
             .map(|(_, server)| *server)
             .chain([primary])
             .any(|server| !slot(server).is_empty());
-        let slot = uses_slots.then(|| fenced.pod.as_str().replace('-', "_"));
+        let member = fenced.pod.as_str();
+        let slot = slots::existing_slot(member, primary, &probed_pods)
+            .or_else(|| uses_slots.then(|| member.replace('-', "_")));
+        if let Some(note) = slots::unclaimed_note(member, primary, &probed_pods) {
+            repair.notes.push(note.into());
+        }
         let task = failover::rejoin(
             fenced.pod.as_str(),
             to,
@@ -130,6 +142,7 @@ pub(in crate::engines::postgres) fn repair(
             .iter()
             .map(|(member, server)| steps::replicate_from(member, name, &address, &slot(server))),
     );
+    repair.after.extend(transfers);
     for (member, server) in &standbys {
         let obsolete: Vec<String> = member_slots
             .iter()

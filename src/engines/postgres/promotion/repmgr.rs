@@ -11,7 +11,7 @@
 
 use super::check::PromotionCheck;
 use super::steps::{self, REPLICATION_TIMEOUT};
-use super::{Switchover, check_unlogged_tables, eligibility};
+use super::{Switchover, eligibility};
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
 use crate::engine::{
@@ -19,7 +19,7 @@ use crate::engine::{
 };
 use crate::engines::postgres::operations;
 use crate::phrase::text;
-use crate::plan::{AppliedWhen, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Step, Summary, Timeout, Undo};
 
 /// Timeout for an election, and for a proxy to notice it. Both have intervals of their own.
 const ELECTION_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -96,20 +96,23 @@ pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails
         },
         REPLICATION_TIMEOUT,
     );
-    let followed = switchover.siblings.iter().map(|(member, _)| {
+    let awaited = switchover
+        .siblings
+        .iter()
+        .filter(|(_, server)| !server.is_delayed());
+    let followed = awaited.map(|(member, _)| {
         wait_until(
             steps::streams_from(&member.pod.name, candidate),
             ELECTION_TIMEOUT,
         )
     });
 
-    let mut objections = eligibility::manager_objections(switchover);
-    objections.extend(check_unlogged_tables(switchover.answers));
+    let objections = eligibility::manager_objections(switchover);
     Promotion {
         objections,
-        summary: "no data loss; writes pause until repmgrd, and then a proxy, have noticed that \
-                  the primary is down"
-            .to_owned(),
+        summary: Summary::lossless(
+            "writes pause until repmgrd, and then a proxy, have noticed that the primary is down",
+        ),
         interim_notes: vec![text!("the start script of {primary} may re-clone it")],
         before: daemons.chain(backend).chain([prefer]).collect(),
         promote: vec![elected],

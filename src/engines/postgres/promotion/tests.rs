@@ -1,5 +1,7 @@
 //! Recorded from PostgreSQL 17.11: db-0 the primary, db-1 and db-2 streaming from it through slots.
 
+mod wal_readers;
+
 use serde_json::{Value, json};
 
 use super::METHODS;
@@ -224,18 +226,19 @@ fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
     let safe = with_backoff(SwitchoverPath::Safe, Known::Value(40));
     assert!(
         safe.summary
+            .clients
             .contains("writes pause until db-0 has restarted, about 42 s"),
         "{safe:?}"
     );
     let fast = with_backoff(SwitchoverPath::Auto, Known::Value(40));
     assert!(
-        fast.summary.contains("about half a second")
+        fast.summary.clients.contains("about half a second")
             && fast.interim_notes[0].contains("in about 40 s"),
         "{fast:?}"
     );
     let unknown = with_backoff(SwitchoverPath::Safe, Known::Unknown("no status".to_owned()));
     assert!(
-        unknown.summary.contains("2 s to 5 min: no status"),
+        unknown.summary.clients.contains("2 s to 5 min: no status"),
         "{unknown:?}"
     );
     assert_eq!(
@@ -341,7 +344,7 @@ fn an_archiving_backlog_is_refused_unless_overridden() {
             promotion.promote.len(),
             promotion.after.len()
         ),
-        (2, 1, 3),
+        (2, 1, 5),
         "the steps are planned in any case"
     );
     let archive = promotion
@@ -509,11 +512,8 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
         assert_eq!(promotion.objections, []);
         let loss = promotion.details.unreplicated.loss.expect("a failover");
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
-        assert!(
-            promotion.summary.contains(expected),
-            "{}",
-            promotion.summary
-        );
+        let data = promotion.summary.consequences(&[], &[]).data;
+        assert!(data.contains(expected), "{data}");
     }
     for loss_output in [
         "",
@@ -527,9 +527,9 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
             "{loss_output}: {loss:?}"
         );
         assert!(
-            promotion.summary.contains("cannot be measured"),
+            promotion.summary.data.contains("cannot be measured"),
             "{}",
-            promotion.summary
+            promotion.summary.data
         );
     }
 }

@@ -11,6 +11,7 @@ const PROBE_ID: &str = "postgres-unlogged";
 pub(super) const SCRIPT: &str = concat!(
     include_str!("../../env_or_file.sh"),
     include_str!("../server.sh"),
+    include_str!("../require-login.sh"),
     include_str!("list-unlogged-tables.sh")
 );
 
@@ -25,7 +26,9 @@ pub(super) fn probe(primary: &MemberServer) -> Probe {
 
 /// Refuses a switchover if the probe has found tables, or failed. It runs for every plan, but not
 /// for the list of candidates.
-pub(in crate::engines) fn check_unlogged_tables(answers: &ProbeAnswers<'_>) -> Option<Objection> {
+pub(in crate::engines::postgres) fn check_unlogged_tables(
+    answers: &ProbeAnswers<'_>,
+) -> Option<Objection> {
     let primary = &answers
         .outputs
         .iter()

@@ -380,6 +380,9 @@ fn judge_fenced(probed: &ProbedPod<'_>) -> Verdict {
     let Some(master) = probed.server() else {
         return Verdict::Holds;
     };
+    if master.is_paused {
+        return Verdict::Holds;
+    }
     match &master.min_replicas {
         Known::Value(FENCE_REPLICAS) if master.good_replicas.is_some() => Verdict::Holds,
         Known::Value(_) => Verdict::broken(format!(

@@ -3,12 +3,13 @@
 
 use super::Switchover;
 use super::check::{is_master, replicates_from};
+use super::preconditions::test_logins;
 use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::cluster::{ClusterView, slots};
 use crate::engines::redis::operations;
 use crate::model::{Objection, Rule};
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Step, Summary, Timeout, Undo, When};
 
 /// Timeout until all nodes report the new master.
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -50,11 +51,12 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     };
 
     Promotion {
-        summary: format!(
-            "no data loss; writes to {served} pause until {} has caught up",
+        summary: Summary::lossless(format!(
+            "writes to {served} pause until {} has caught up",
             to.pod.name
-        ),
+        )),
         notes: vec!["the nodes redirect cluster clients to the new master".into()],
+        before: test_logins(switchover, future_replicas(switchover), to),
         promote: vec![promote],
         details: SwitchoverDetails {
             redirect: Redirect::ByFailoverManager,

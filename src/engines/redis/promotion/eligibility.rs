@@ -203,7 +203,11 @@ pub(super) fn check_min_replicas(
 
 /// The new master must keep its data as well as the others do: they replicate its evictions, and
 /// resync if it restarts empty.
-pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
+pub(super) fn check_durability(
+    name: &str,
+    probed_pods: &ProbedPods<'_>,
+    carried: &[String],
+) -> Vec<Objection> {
     let Some(candidate) = probed_pods.named(name).and_then(ProbedPod::server) else {
         return Vec::new();
     };
@@ -213,14 +217,22 @@ pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<
         .filter_map(|probed| Some((probed.name(), probed.server()?)));
     let mut copies = copies.filter(|(_, server)| server.replication_id == candidate.replication_id);
     let refuse = |reason: String, rule: &str| {
+        let fix = if candidate.has_config {
+            format!("change it on {name} with `CONFIG SET`")
+        } else {
+            format!("change it in the configuration of {name}, and restart that member")
+        };
         Rule::Durability
             .permanent(reason)
             .requirement(rule)
-            .fix(format!("change it on {name} with `CONFIG SET`"))
+            .fix(fix)
     };
     let mut objections = Vec::new();
 
-    if let Some(limit) = candidate.memory_limit {
+    let is_carried = |setting: &str| carried.iter().any(|name| name == setting);
+    if let Some(limit) = candidate.memory_limit
+        && !is_carried("maxmemory")
+    {
         let larger_master = copies.clone().find(|(_, server)| {
             server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit)
         });
@@ -241,6 +253,9 @@ pub(super) fn check_durability(name: &str, probed_pods: &ProbedPods<'_>) -> Vec<
     let level = |server: &Server| (server.has_aof, server.persists == Known::Value(true));
     if let Some((other, server)) = copies.find(|(_, server)| level(server) > level(candidate)) {
         let setting = if server.has_aof { "appendonly" } else { "save" };
+        if is_carried(setting) {
+            return objections;
+        }
         objections.push(refuse(
             format!("{setting} is off on {name}, but not on {other}"),
             "after a restart of the new master, all members would resync to older data",

@@ -14,20 +14,19 @@ use super::check::{
 };
 use super::eligibility::{self, is_on_pvc};
 use super::failover_command::{COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
+use super::preconditions::test_logins;
 use super::{FENCE_REPLICAS, Failover, Switchover};
 use crate::engine::operation::Definition;
 use crate::engine::promotion::wait_until;
 use crate::engine::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
-use crate::engines::redis::operations;
-use crate::engines::redis::server::Server;
+use crate::engines::redis::persistence::{prepare_files, save_snapshot, write_missing_aof};
+use crate::engines::redis::server::{NextStart, Server};
+use crate::engines::redis::{consumers, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
-use crate::plan::{AppliedWhen, Effect, Reversal, Step, Timeout, Undo};
-
-/// Timeout for writing all data to a file.
-const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
+use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Undo};
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let request = switchover.request;
@@ -38,10 +37,24 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let mut objections = eligibility::check_replication(switchover);
     objections.extend(check_files(request, candidate).or_else(|| check_alike(switchover)));
 
+    // The master starts with its own template, but with the configuration on the candidate's
+    // volume.
+    let mut needs_aof = may_load_aof(master);
+    let mut needs_snapshot = may_load_snapshot(master);
+    if has_config_on_volume(request, from, candidate) {
+        needs_aof |= may_load_aof(candidate);
+        needs_snapshot |= may_load_snapshot(candidate);
+    }
+
+    let replicas = switchover.replicas().map(|(member, _)| member);
+    let mut before = test_logins(switchover, replicas, from);
+    before.push(prepare_files(to, candidate, needs_aof));
     let mut fence = vec![stop_writes(switchover)];
-    // If its settings have changed since it started, the master may load either kind of file.
-    if !master.has_aof || !master.is_as_started {
+    if needs_snapshot {
         fence.push(save_snapshot(to));
+    }
+    if needs_aof {
+        fence.extend(write_missing_aof(to, candidate));
     }
     if has_config_on_volume(request, from, master) {
         fence.push(configure_as_replica(from, candidate));
@@ -49,15 +62,16 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
 
     Promotion {
         objections,
-        summary: format!(
-            "no data loss; writes pause until {} has restarted and is ready",
+        summary: Summary::lossless(format!(
+            "writes pause until {} has restarted and is ready",
             from.pod.name
-        ),
-        before: vec![prepare_files(
-            to,
-            candidate,
-            master.has_aof || !master.is_as_started,
-        )],
+        )),
+        notes: Vec::from_iter(consumers::note(
+            master,
+            switchover.probed_pods,
+            consumers::RESYNC,
+        )),
+        before,
         fence,
         promote: vec![hand_over(request, candidate)],
         details: ExchangeDetails {
@@ -88,12 +102,14 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
     let from = failover.failed_primary.pod.as_str();
     let mut objections = failover.objections();
     objections.extend(check_files(request, failover.candidate));
+    let mut fence = vec![Step {
+        requires: vec![is_most_advanced(to, from)],
+        ..save_snapshot(to)
+    }];
+    fence.extend(write_missing_aof(to, failover.candidate));
     Promotion::unless_refused(objections, || Promotion {
         before: vec![prepare_files(to, failover.candidate, true)],
-        fence: vec![Step {
-            requires: vec![is_most_advanced(to, from)],
-            ..save_snapshot(to)
-        }],
+        fence,
         promote: vec![hand_over(request, failover.candidate)],
         details: FailoverByExchangeDetails {
             unreplicated: failover.unreplicated(),
@@ -102,6 +118,14 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         after: follow(request),
         ..failover.base_promotion()
     })
+}
+
+fn may_load_aof(server: &Server) -> bool {
+    server.has_aof || server.next_start != NextStart::Same
+}
+
+fn may_load_snapshot(server: &Server) -> bool {
+    !server.has_aof || server.next_start != NextStart::Same
 }
 
 fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Objection> {
@@ -144,54 +168,6 @@ fn check_alike(switchover: &Switchover<'_>) -> Option<Objection> {
         Rule::Settings
             .permanent(reason)
             .requirement("the master must load the files of the candidate"),
-    )
-}
-
-fn prepare_files(member: &MemberServer, server: &Server, needs_aof: bool) -> Step {
-    let name = &member.pod.name;
-    let set = |description, is_on| {
-        member.poll(
-            description,
-            operations::PREPARE_FILES.with(&[if is_on { "yes" } else { "no" }]),
-        )
-    };
-    if needs_aof && !server.has_aof {
-        let undo = Undo::by(
-            set(format!("disable the append-only file of {name}"), false),
-            AppliedWhen::Idempotent,
-            Vec::new(),
-        );
-        return Step::idempotent(
-            set(format!("make {name} write an append-only file"), true),
-            undo,
-            SAVE_TIMEOUT,
-        );
-    }
-
-    let undo = Undo::NotNeeded {
-        why: "it changes no setting".to_owned(),
-    };
-    Step::idempotent(
-        set(
-            format!("check that {name} can save its data"),
-            server.has_aof,
-        ),
-        undo,
-        SAVE_TIMEOUT,
-    )
-}
-
-fn save_snapshot(member: &MemberServer) -> Step {
-    let effect = member.poll(
-        format!("save the data of {} (BGSAVE)", member.pod.name),
-        operations::SAVE_SNAPSHOT.with(&[]),
-    );
-    Step::idempotent(
-        effect,
-        Undo::NotNeeded {
-            why: "a snapshot does no harm".to_owned(),
-        },
-        SAVE_TIMEOUT,
     )
 }
 

@@ -31,7 +31,7 @@ use crate::engines::redis::operations;
 use crate::engines::redis::server::{Server, Upstream};
 use crate::model::{Known, Objection, Recipient, Rule, Workload, is_at};
 use crate::phrase::{Text, text};
-use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, RouteIs, Step, Summary, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 pub(in crate::engines::redis) const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -88,12 +88,15 @@ impl Failover<'_> {
         }
 
         objections.extend(self.check_most_advanced(self.siblings.iter().copied()));
-        // The failed master counts as a replica: it rejoins as one.
-        objections.extend(eligibility::check_min_replicas(
-            self.candidate_name(),
-            self.candidate,
-            self.siblings.len() + 1,
-        ));
+        // The failed master counts as a replica: it rejoins as one. An unknown limit is no reason
+        // to stay without a master.
+        if self.candidate.min_replicas.value().is_some() {
+            objections.extend(eligibility::check_min_replicas(
+                self.candidate_name(),
+                self.candidate,
+                self.siblings.len() + 1,
+            ));
+        }
         objections
     }
 
@@ -253,9 +256,9 @@ impl Failover<'_> {
             .unwrap_or_default();
         let from = &self.failed_primary.pod;
         Promotion {
-            summary: format!(
+            summary: Summary::of_data(format!(
                 "failover discards data that exists only on {from}; its size is unknown{estimate}"
-            ),
+            )),
             ..Promotion::default()
         }
     }

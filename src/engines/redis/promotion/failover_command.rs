@@ -2,12 +2,13 @@
 //! <https://redis.io/docs/latest/commands/failover/>
 
 use super::check::{has_data, is_master, replicates_from};
+use super::preconditions::test_logins;
 use super::{Switchover, eligibility};
 use crate::engine::promotion::step;
 use crate::engine::replication::check_dns_name;
 use crate::engine::{MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::redis::operations;
-use crate::plan::{AppliedWhen, Operation, Reversal, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Operation, Reversal, Step, Summary, Timeout, Undo};
 
 /// Timeout of a command.
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -44,6 +45,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let mut promote = switch_master(from, to, &listed.host, &port);
     promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, switchover.candidate));
+    let siblings = switchover.siblings.iter().map(|(member, _)| *member);
+    let mut before = vec![test_connection(from, to, &host, &port)];
+    before.extend(test_logins(switchover, siblings, to));
+    before.push(test_config_rewrite(to, operations::MARK_CONFIG.with(&[])));
     Promotion {
         objections: eligibility::check_role_saved(
             switchover.request.workload,
@@ -51,16 +56,12 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
         )
         .into_iter()
         .collect(),
-        summary: format!(
-            "no data loss; writes pause until {} has caught up, usually for milliseconds, at most \
-             for 20 s",
+        summary: Summary::lossless(format!(
+            "writes pause until {} has caught up, usually for milliseconds, at most for 20 s",
             name(to)
-        ),
+        )),
         notes: eligibility::notes(switchover),
-        before: vec![
-            test_connection(from, to, &host, &port),
-            test_config_rewrite(to, operations::MARK_CONFIG.with(&[])),
-        ],
+        before,
         promote: vec![promote],
         after: after(switchover, &host, &port),
         details: SwitchoverDetails {
@@ -97,10 +98,7 @@ pub(super) fn test_connection(
 
 /// Makes a member save its configuration, including its role.
 pub(super) fn test_config_rewrite(member: &MemberServer, operation: Operation) -> Step {
-    let description = format!(
-        "check that {} can save its configuration (CONFIG REWRITE)",
-        name(member)
-    );
+    let description = format!("check that {} can save its configuration", name(member));
     let effect = member.command(description, operation);
     step(
         effect,
@@ -169,7 +167,7 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.
 pub(super) fn save_role(master: &MemberServer, operation: Operation) -> Step {
-    let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
+    let description = format!("save the new role of {}", name(master));
     let effect = master.command(description, operation.clone());
     Step {
         effect,

@@ -19,6 +19,7 @@ mod eligibility;
 mod exchange;
 mod failover;
 mod failover_command;
+mod preconditions;
 mod repair;
 mod sentinel_failover;
 mod sentinel_switchover;
@@ -27,7 +28,7 @@ mod sentinel_switchover;
 mod tests;
 
 use super::cluster::ClusterView;
-use super::former_pods::{Former, forget};
+use super::former_pods::{Former, forget, forget_demoted};
 use super::server::Server;
 use super::topology::{Details, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
 use crate::engine::replication::{self, Replication};
@@ -35,7 +36,7 @@ use crate::engine::{
     FailoverDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionMethods,
     SwitchoverDetails,
 };
-use crate::model::{ContainerName, Known, Objection, PodName, Rule, Workload};
+use crate::model::{Applies, ContainerName, Known, Objection, PodName, Rule, Workload};
 pub(super) use check::PromotionCheck;
 pub(super) use eligibility::is_on_pvc;
 pub(super) use failover::{HELPER_POD_TIMEOUT, demote};
@@ -63,11 +64,12 @@ impl Replication for Server {
 pub(super) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(|answers, request, from| {
         let promotion = replication::with_primary(answers, request, from, switchover);
-        check_new_master(promotion, answers, &request.candidate)
+        let carried = carried_settings(answers, from, &request.candidate);
+        check_new_master(promotion, answers, &request.candidate, &carried)
     }),
     failover: Some(|answers, request, failed| {
         let promotion = replication::without_primary(answers, request, failed, failover);
-        check_new_master(promotion, answers, &request.candidate)
+        check_new_master(promotion, answers, &request.candidate, &[])
     }),
     exchange: Some(|answers, request, from| {
         replication::with_primary(answers, request, from, exchange::switchover)
@@ -79,14 +81,27 @@ pub(super) const METHODS: PromotionMethods = PromotionMethods {
 };
 
 fn switchover(switchover: &Switchover<'_>) -> Promotion<SwitchoverDetails> {
-    if is_cluster(switchover.probed_pods) {
+    let mut promotion = if is_cluster(switchover.probed_pods) {
         cluster_failover::promotion(switchover)
     } else if has_sentinels(switchover.probed_pods) {
-        awaiting_replicas(sentinel_switchover::promotion(switchover), switchover, 0)
+        let mut promotion =
+            awaiting_replicas(sentinel_switchover::promotion(switchover), switchover, 0);
+        // Writes never wait for this reset.
+        if !promotion.promote.is_empty() {
+            let reset = forget_demoted(switchover.probed_pods, &switchover.from.pod.name);
+            promotion.after.extend(reset);
+        }
+        promotion
     } else {
         // `FAILOVER` itself attaches the old master.
         awaiting_replicas(failover_command::promotion(switchover), switchover, 1)
-    }
+    };
+    promotion.notes.extend(super::consumers::note(
+        switchover.primary,
+        switchover.probed_pods,
+        "are not pointed to the new master",
+    ));
+    promotion
 }
 
 /// Extends the pause if the new master refuses writes with the replicas that are `attached` by its
@@ -96,9 +111,10 @@ fn awaiting_replicas(
     switchover: &Switchover<'_>,
     attached: u32,
 ) -> Promotion<SwitchoverDetails> {
-    if let Known::Value(required) = switchover.candidate.min_replicas
-        && required > attached
-    {
+    // The candidate may get the value of the master first.
+    let of_master = switchover.primary.min_replicas.value();
+    let required = switchover.candidate.min_replicas.value().max(of_master);
+    if required.is_some_and(|required| *required > attached) {
         promotion.details.steps_until_commits = promotion.after.len();
     }
     promotion
@@ -119,6 +135,7 @@ fn check_new_master<D: Default>(
     mut promotion: Promotion<D>,
     answers: &ProbeAnswers<'_>,
     candidate: &MemberServer,
+    carried: &[String],
 ) -> Promotion<D> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     if let Some(objection) = check_no_other_sentinels(&probed_pods) {
@@ -127,8 +144,28 @@ fn check_new_master<D: Default>(
     promotion.objections.extend(eligibility::check_durability(
         &candidate.pod.name,
         &probed_pods,
+        carried,
     ));
     promotion
+}
+
+/// The settings that the candidate gets from the master before a switchover.
+fn carried_settings(
+    answers: &ProbeAnswers<'_>,
+    from: &MemberServer,
+    to: &MemberServer,
+) -> Vec<String> {
+    let mut names = Vec::new();
+    if let Some(wanted) = answers.topology.configuration_of(&from.name())
+        && let Some(present) = answers.topology.configuration_of(&to.name())
+    {
+        for difference in wanted.differences(present) {
+            if difference.applies == Applies::Now {
+                names.push(difference.key.to_string());
+            }
+        }
+    }
+    names
 }
 
 /// Sentinel, or the nodes of a Redis Cluster.
@@ -142,6 +179,7 @@ pub(super) const MANAGER: FailoverManager = FailoverManager {
             check::sentinels_report_master(member),
         ]
     },
+    accepts_repair: |answers| !is_cluster(&read_pods(answers.pods, answers.outputs)),
     forget_former_pods: |answers, after_restart| {
         let former = if after_restart {
             Former::Restarted

@@ -1,15 +1,20 @@
-//! Repairs replication without Sentinel, so that all members replicate from the given master.
+//! Repairs replication, so that all members replicate from the given master.
+//!
+//! With Sentinel, it only promotes the member that the sentinels report as the master: they would
+//! demote any other one, and never promote this one again.
 
-use super::check::{has_data, has_highest_offset, is_master};
+use super::check::{has_data, has_highest_offset, is_master, is_not_being_replaced};
 use super::eligibility::check_role_saved;
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role};
+use crate::engine::answer::identifier;
 use crate::engine::promotion::step;
-use crate::engine::{ProbeAnswers, Promotion, Rejoin, RepairDetails, RepairRequest};
+use crate::engine::{MemberServer, ProbeAnswers, Promotion, Rejoin, RepairDetails, RepairRequest};
 use crate::engines::redis::operations;
+use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
-use crate::engines::redis::topology::read_pods;
-use crate::model::Rule;
+use crate::engines::redis::topology::{ProbedPods, has_sentinels, read_pods};
+use crate::model::{Known, Objection, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{AppliedWhen, Step, Undo};
 
@@ -75,8 +80,13 @@ pub(in crate::engines::redis) fn repair(
         let discarded: Vec<&str> = discarded
             .map(|(member, _)| member.pod.name.as_str())
             .collect();
+        let mut requires = vec![has_highest_offset(to, &discarded)];
+        if has_sentinels(&probed_pods) {
+            repair.objections.extend(check_monitored(to, &probed_pods));
+            requires.push(is_not_being_replaced(to));
+        }
         repair.promote.push(Step {
-            requires: vec![has_highest_offset(to, &discarded)],
+            requires,
             ..promote
         });
     }
@@ -101,22 +111,32 @@ pub(in crate::engines::redis) fn repair(
                 "{replica} may have data that {name} does not have (replication IDs or offsets \
                  differ)"
             );
-            let objection = Rule::Lag
-                .permanent(reason)
-                .requirement("a resync replaces all data of a replica");
+            let fix = if !needs_promotion || !has_all_data(server, &probed_pods) {
+                format!("save the keys that you need from {replica} first")
+            } else if has_sentinels(&probed_pods) || request.workload.keeps_role() {
+                format!("use --to {replica}")
+            } else {
+                // The template may allow no other master.
+                format!(
+                    "to keep that data, run `REPLICAOF NO ONE` on {replica}, let {name} replicate \
+                     from it until it is in sync, and then reverse the two roles in the same way"
+                )
+            };
             repair.objections.push(
-                objection
-                    .fix(format!("promote {replica}, or discard its data"))
-                    .under(Rule::Diverged),
+                Rule::Diverged
+                    .permanent(reason)
+                    .requirement("a resync replaces all data of a replica")
+                    .fix(fix),
             );
         }
 
-        repair.after.push(replicate_from(
-            member,
-            to,
-            to.host.as_deref()?,
-            &upstream.port,
-        ));
+        let mut attach = replicate_from(member, to, to.host.as_deref()?, &upstream.port);
+        if has_sentinels(&probed_pods) {
+            attach
+                .requires
+                .extend([is_master(to), is_not_being_replaced(to)]);
+        }
+        repair.after.push(attach);
     }
 
     let keeps_data = has_data(to, master);
@@ -129,12 +149,72 @@ pub(in crate::engines::redis) fn repair(
     Some(repair)
 }
 
+/// Refuses unless the sentinels that respond report `to` as the master.
+fn check_monitored(to: &MemberServer, probed_pods: &ProbedPods<'_>) -> Option<Objection> {
+    let name = &to.pod.name;
+    let requirement = "sentinels demote every master but the one that they monitor";
+    let mut views: Vec<&MonitoredMaster> = Vec::new();
+    for probed in probed_pods {
+        if let Some(Ok(all)) = probed.sentinel_views() {
+            views.extend(all);
+        }
+    }
+    if views.is_empty() {
+        let objection = Rule::Manager.unknown("no sentinel reports a master");
+        return Some(
+            objection
+                .requirement(requirement)
+                .fix("bring a sentinel back first"),
+        );
+    }
+
+    let candidate = probed_pods.named(name)?;
+    let other = views
+        .iter()
+        .find(|view| !candidate.is_host(&view.master.host))?;
+    let monitored = probed_pods
+        .responding()
+        .find(|(probed, _)| views.iter().all(|view| probed.is_host(&view.master.host)));
+    let fix = match monitored {
+        Some((probed, server)) if has_all_data(server, probed_pods) => {
+            format!("use --to {}", probed.name())
+        }
+        // A sentinel that still has the old master would spread it to the others again.
+        Some(_) | None => format!(
+            "run `SENTINEL REMOVE` on all sentinels; then, on each, `SENTINEL MONITOR` with the \
+             address of {name}, and `SENTINEL SET` with its former options"
+        ),
+    };
+    let reason = format!(
+        "a sentinel reports {} as the master",
+        identifier(&other.master.host)
+    );
+    Some(
+        Rule::Manager
+            .permanent(reason)
+            .requirement(requirement)
+            .fix(fix),
+    )
+}
+
+fn has_all_data(server: &Server, probed_pods: &ProbedPods<'_>) -> bool {
+    probed_pods.servers().all(|other| contains(server, other))
+}
+
+/// Whether a replica has started empty, and has received nothing since. An RDB file would have
+/// restored its offset. An append-only file does not, and the probe may not count all its keys.
+fn has_no_data(replica: &Server) -> bool {
+    let may_have_aof = replica.has_aof || replica.persists.value().is_none();
+    replica.offset <= 1 && !may_have_aof && replica.keys == Known::Value(0)
+}
+
 /// Whether a server has all data of a replica. The offset of a master grows while the members are
 /// probed.
 pub(super) fn contains(server: &Server, replica: &Server) -> bool {
     let is_ancestor =
         |(id, end): &(String, u64)| *id == replica.replication_id && replica.offset < *end;
-    server.previous_history.as_ref().is_some_and(is_ancestor)
+    has_no_data(replica)
+        || server.previous_history.as_ref().is_some_and(is_ancestor)
         || replica
             .comparable_offset(server)
             .is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)

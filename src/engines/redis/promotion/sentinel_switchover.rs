@@ -9,6 +9,7 @@ use super::check::{
     is_promoted, replicates_from, sentinel_reports_master, sentinels_prefer,
     sentinels_report_master,
 };
+use super::preconditions::test_logins;
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
 use crate::engine::operation::Definition;
@@ -20,7 +21,7 @@ use crate::engines::redis::topology::ProbedPod;
 use crate::engines::redis::{former_pods, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
-use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Summary, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
 pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -49,6 +50,10 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let mut objections = eligibility::objections(switchover);
     objections.extend(check_sentinels(switchover));
     objections.extend(check_no_fence_left(switchover));
+    objections.extend(check_has_config(
+        &switchover.from.pod.name,
+        switchover.primary,
+    ));
 
     let refuse = |mut objections: Vec<Objection>| {
         if objections.is_empty() {
@@ -88,17 +93,18 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
 
     let min_replicas = min_replicas.to_string();
     Promotion::unless_refused(objections, || Promotion {
-        summary: format!(
-            "no data loss; writes fail with NOREPLICAS for some seconds, until the replicas have \
-             caught up and the sentinels have promoted {}",
+        summary: Summary::lossless(format!(
+            "writes fail with NOREPLICAS for some seconds, until the replicas have caught up and \
+             the sentinels have promoted {}",
             to.pod.name
-        ),
+        )),
         notes: vec![
             "clients that use Sentinel get the address of the new master from it".into(),
             SAVES_PASSWORDS.into(),
         ],
         before: former_pods::forget(switchover.probed_pods, former_pods::Former::Listed)
             .into_iter()
+            .chain(test_logins(switchover, switchover.future_replicas(), to))
             .chain([raise_priority(from, to, priority)])
             .collect(),
         fence: vec![Step {
@@ -235,13 +241,26 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
+/// A sentinel changes a role in one transaction with `CONFIG REWRITE`, which fails as a whole.
+fn check_has_config(name: &str, server: &Server) -> Option<Objection> {
+    if server.has_config {
+        return None;
+    }
+    let objection = Rule::Settings
+        .permanent(format!("CONFIG is disabled on {name}"))
+        .requirement(
+            "sentinels need CONFIG to change a role: `rename-command` must leave it a name",
+        );
+    Some(objection)
+}
+
 /// Sentinels must be allowed to promote the candidate, and prefer it to all other replicas.
 pub(super) fn check_priorities<'s>(
     name: &str,
     candidate: &Server,
     siblings: impl Iterator<Item = (&'s MemberServer, &'s Server)>,
 ) -> Vec<Objection> {
-    let mut objections = Vec::new();
+    let mut objections = Vec::from_iter(check_has_config(name, candidate));
     if candidate.priority == Some(0) {
         let hint = "run `CONFIG SET replica-priority 100` on it";
         let reason = format!("replica-priority of {name} is 0");

@@ -2,6 +2,6 @@
 # never.
 priority=$1
 
-expect_ok CONFIG SET replica-priority "$priority"
+set_setting replica-priority "$priority"
 rewrite_config
 ok

@@ -134,7 +134,7 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
     assert_eq!(objections(&promotion), []);
     let connection_tests = [
         "check that redis-0 can connect to redis-1 as its replica",
-        "check that redis-1 can save its configuration (CONFIG REWRITE)",
+        "check that redis-1 can save its configuration",
     ];
     assert_eq!(descriptions(&promotion.before), connection_tests);
     assert_eq!(
@@ -142,7 +142,7 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
         ["switch the master from redis-0 to redis-1 (FAILOVER)"]
     );
     let after = [
-        "save the new role of redis-1 (CONFIG REWRITE)",
+        "save the new role of redis-1",
         "disconnect the remaining clients of redis-0",
         "make redis-0 replicate from redis-1",
         "make redis-2 replicate from redis-1",
@@ -254,7 +254,14 @@ fn an_address_that_another_replica_announces_gets_no_password() {
         ));
         promotion(&outputs, "node-0", "node-1")
     };
-    let steps = format!("{:?}", planned("node-2.node as example.com", "node-1.node"));
+    let Promotion {
+        before,
+        fence,
+        promote,
+        after,
+        ..
+    } = planned("node-2.node as example.com", "node-1.node");
+    let steps = format!("{:?}", [before, fence, promote, after]);
     assert!(
         steps.contains("node-1.node") && !steps.contains("example.com"),
         "{steps}"
@@ -521,10 +528,10 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
     assert_eq!(objections(&planned), []);
     let summary = "failover discards data that exists only on redis-0; its size is unknown; \
                    redis-1 has replicated up to offset 518, and lost its connection 7 s ago";
-    assert_eq!(planned.summary, summary);
+    assert_eq!(planned.summary.data, summary);
     let connection_tests = [
         "check that redis-2 can connect to redis-1 as its replica",
-        "check that redis-1 can save its configuration (CONFIG REWRITE)",
+        "check that redis-1 can save its configuration",
     ];
     assert_eq!(descriptions(&planned.before), connection_tests);
     assert!(planned.fence.is_empty(), "the planner fences");
@@ -548,7 +555,7 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
     assert_eq!(
         descriptions(&planned.after),
         [
-            "save the new role of redis-1 (CONFIG REWRITE)",
+            "save the new role of redis-1",
             "make redis-2 replicate from redis-1"
         ]
     );
@@ -1045,4 +1052,11 @@ fn awaited_rejoin(promotion: &Promotion<FailoverDetails>) -> Option<String> {
         return None;
     };
     Some(check.to_string())
+}
+
+#[test]
+fn a_replica_that_is_no_member_is_named() {
+    let listed = "slave2:ip=10.9.9.9,port=6379,state=online\r\nslave1:";
+    let notes = promotion(&changed("redis-0", "slave1:", listed), "redis-0", "redis-1").notes;
+    assert!(notes[0].contains("new master: 10.9.9.9:6379"), "{notes:?}");
 }

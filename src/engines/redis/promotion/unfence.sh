@@ -1,4 +1,4 @@
-# Restores min-replicas-to-write. With a master, first makes this server a replica and disconnects
+# Reverts `fence.sh`. With a master, first makes this server a replica and disconnects
 # its clients.
 min_replicas=$1 master_host=${2-} master_port=${3-}
 
@@ -6,13 +6,18 @@ if [ -n "$master_host" ]; then
   expect_ok REPLICAOF "$master_host" "$master_port"
   cli CLIENT KILL TYPE normal SKIPME yes
 fi
+if [ -z "$config" ]; then
+  rm -f "$state.paused"
+  expect_ok CLIENT UNPAUSE
+  ok
+fi
 # Only the fence is replaced: $min_replicas may come from a forged journal, and an administrator may have set another value since.
-case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
-  99999) expect_ok CONFIG SET min-replicas-max-lag 0 ;;
+case $(setting min-replicas-max-lag) in
+  99999) set_setting min-replicas-max-lag 0 ;;
   '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
 esac
-case $(cli CONFIG GET min-replicas-to-write | tail -n 1) in
-  10000) expect_ok CONFIG SET min-replicas-to-write "$min_replicas" ;;
+case $(setting min-replicas-to-write) in
+  10000) set_setting min-replicas-to-write "$min_replicas" ;;
   '' | *[!0-9]*) again "min-replicas-to-write is unknown" ;;
 esac
 # A sentinel may have saved the fence in the configuration file.

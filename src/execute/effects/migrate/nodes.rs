@@ -170,7 +170,7 @@ impl Migration<'_> {
 
         let member = &self.relocation.member;
         let source = &self.relocation.source.node.name;
-        if self.ownership().may_run_on(source).await?
+        if self.ownership().may_return_to(source).await?
             && let Some(pod) =
                 statefulset::member_pod(self.cluster, self.plan, member.as_str()).await?
             && !pod.is_terminating()

@@ -80,7 +80,12 @@ impl Migration<'_> {
         }
 
         for (relocated, old) in self.relocation.claims.iter().zip(&old_claims) {
-            let volume = self.protect_new_volume(relocated, old).await?;
+            let Some(volume) = self.protect_new_volume(relocated, old).await? else {
+                return Ok(StageProgress::Waiting(text!(
+                    "pvc/{} is not bound yet",
+                    relocated.copy_claim_name()
+                )));
+            };
             if volume.annotation(COPIED_ANNOTATION).is_none() {
                 complete!(self.require_empty(relocated, &volume));
             }

@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use super::Migration;
 use super::pods::Side;
 use super::volumes::{
-    CLAIM_ANNOTATION, COPIED_ANNOTATION, STATIC_ANNOTATION, deleted_error, has_provisioner,
+    CLAIM_ANNOTATION, COPIED_ANNOTATION, POLICY_ANNOTATION, STATIC_ANNOTATION, deleted_error,
+    has_provisioner,
 };
-use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode};
+use crate::cluster::{Cluster, ClusterError, Pv, Pvc, RequestMode, USED_ON_ANNOTATION};
 use crate::execute::effects::binding::{
     BOUND_BY_CONTROLLER, Bindings, is_kept, member_claim, reservation,
 };
@@ -38,16 +39,39 @@ fn without_marks(policy: &str) -> Value {
                 CLAIM_ANNOTATION: null,
                 COPIED_ANNOTATION: null,
                 STATIC_ANNOTATION: null,
+                POLICY_ANNOTATION: null,
+                USED_ON_ANNOTATION: null,
             },
         },
         "spec": {"persistentVolumeReclaimPolicy": policy},
     })
 }
 
+/// Whether a PV has a reclaim policy, or records that this program has replaced it.
+fn has_own_policy(volume: &Pv, policy: &str) -> bool {
+    [
+        volume.reclaim_policy(),
+        volume.label(FENCE_LABEL),
+        volume.annotation(POLICY_ANNOTATION),
+    ]
+    .contains(&Some(policy))
+}
+
 impl Migration<'_> {
+    /// The reclaim policy with which a PV leaves the run. A foreign journal could name one that
+    /// erases a volume which an administrator retains.
+    fn final_policy<'v>(&self, volume: &'v Pv, planned: &'v str) -> &'v str {
+        if !self.plan.is_foreign() || has_own_policy(volume, planned) {
+            return planned;
+        }
+        volume.reclaim_policy().unwrap_or("Retain")
+    }
+
     /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can
     /// create these again.
     pub(super) async fn protect(&self) -> Result<(), ClusterError> {
+        let source = &self.relocation.source.node.name;
+        let uses_source = self.ownership().may_run_on(source).await?;
         for relocated in &self.relocation.claims {
             if !relocated.has_volume() {
                 continue;
@@ -62,7 +86,14 @@ impl Migration<'_> {
             // The volume may have the marks of an earlier rebuild, or have been bound again after
             // it was retained.
             let mut patch = without_marks("Retain");
-            patch["metadata"]["annotations"][CLAIM_ANNOTATION] = json!(manifest);
+            let annotations = &mut patch["metadata"]["annotations"];
+            annotations[CLAIM_ANNOTATION] = json!(manifest);
+            if has_own_policy(&volume, &relocated.policy) {
+                annotations[POLICY_ANNOTATION] = json!(relocated.policy);
+            }
+            if uses_source {
+                annotations[USED_ON_ANNOTATION] = json!(source);
+            }
             self.patch_volume(&volume, patch).await?;
         }
         Ok(())
@@ -76,8 +107,8 @@ impl Migration<'_> {
                 continue;
             };
             if self.is_in_use(relocated, &volume).await? {
-                self.patch_volume(&volume, without_marks(&relocated.policy))
-                    .await?;
+                let policy = self.final_policy(&volume, &relocated.policy);
+                self.patch_volume(&volume, without_marks(policy)).await?;
             } else if self.still_belongs_to_member(relocated, &volume) {
                 self.patch_volume(&volume, without_marks("Retain")).await?;
             } else {
@@ -186,10 +217,11 @@ impl Migration<'_> {
             let mut policy = "Retain";
             if self.is_in_use(relocated, &volume).await? {
                 // Data that was retained stays retained, whatever policy a static PV had before.
-                policy = match volume.annotation(STATIC_ANNOTATION) {
+                let planned = match volume.annotation(STATIC_ANNOTATION) {
                     Some(original) if relocated.new_policy() != "Retain" => original,
                     Some(_) | None => relocated.new_policy(),
                 };
+                policy = self.final_policy(&volume, planned);
                 let patch = json!({
                     "metadata": {
                         "uid": volume.claim_uid(),
@@ -202,7 +234,11 @@ impl Migration<'_> {
             // After a rebuild, `undo` can still return to the old volume while that is kept, and
             // needs the marks to find the new one.
             if self.relocation.empty {
-                set_reclaim_policy(self.bindings(), &volume, policy).await?;
+                let patch = json!({
+                    "metadata": {"annotations": {POLICY_ANNOTATION: null}},
+                    "spec": {"persistentVolumeReclaimPolicy": policy},
+                });
+                self.patch_volume(&volume, patch).await?;
             } else {
                 self.patch_volume(&volume, without_marks(policy)).await?;
             }
@@ -227,6 +263,7 @@ impl Migration<'_> {
                 .iter()
                 .all(|key| volume.annotation(key).is_some());
             if is_static_copy
+                && !self.plan.is_foreign()
                 && is_target_ready
                 && self.reason_to_retain(relocated, &volume).await?.is_none()
             {
@@ -247,6 +284,24 @@ impl Migration<'_> {
             let static_policy = volume.annotation(STATIC_ANNOTATION);
             let reason_to_retain = self.reason_to_retain(relocated, &volume).await?;
             match (static_policy, reason_to_retain) {
+                (Some(_), _) if self.plan.is_foreign() => {
+                    let content = if has_copy {
+                        RetainedData::Copy
+                    } else {
+                        RetainedData::Unique
+                    };
+                    self.retain(
+                        &volume,
+                        &relocated.claim.name,
+                        reason_to_retain.unwrap_or(content),
+                    )
+                    .await?;
+                    self.cluster.warn(format!(
+                        "pv/{} is retained, because the run was not recorded on this machine: \
+                         check its files before you make it available again",
+                        volume.name()
+                    ));
+                }
                 (Some(policy), _) if !has_copy => {
                     self.return_static_volume(&volume, policy).await?;
                 }
@@ -283,7 +338,7 @@ impl Migration<'_> {
         // The old PVC may be gone, and only its name is needed to find the volume again.
         let old =
             Pvc::decode(json!({"metadata": {"name": relocated.claim.name}})).unwrap_or_default();
-        self.protect_new_volume(relocated, &old).await.map(Some)
+        self.protect_new_volume(relocated, &old).await
     }
 
     /// Returns what a new volume may have that the volume of the member lacks.

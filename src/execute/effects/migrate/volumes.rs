@@ -23,6 +23,9 @@ pub(super) const COPIED_ANNOTATION: &str = "kubectl-stateful.io/copied";
 /// The annotation of a new PV that existed before the run, with its own reclaim policy.
 pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-policy";
 
+/// The annotation of an old or a new PV with the reclaim policy that a run has replaced.
+pub(super) const POLICY_ANNOTATION: &str = "kubectl-stateful.io/reclaim-policy";
+
 impl Migration<'_> {
     /// Changes a PV, if it has not changed since it was read.
     pub(super) async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<(), ClusterError> {
@@ -161,18 +164,21 @@ impl Migration<'_> {
         Ok(claim)
     }
 
-    /// Protects the new volume from deletion, records on it which PVC it is for, and returns it.
-    /// `old` is the member's PVC.
+    /// Protects the new volume from deletion, records on it which PVC it is for, and returns it;
+    /// `None` while its PVC is pending. `old` is the member's PVC.
     pub(super) async fn protect_new_volume(
         &self,
         relocated: &RelocatedClaim,
         old: &Pvc,
-    ) -> Result<Pv, ClusterError> {
+    ) -> Result<Option<Pv>, ClusterError> {
         let copy = self
             .copy_claim(relocated)
             .await?
             .ok_or_else(|| deleted_error(&relocated.copy_claim_name()))?;
         let name = copy.volume_name();
+        if name.is_empty() {
+            return Ok(None);
+        }
         let volume = self
             .volumes()
             .find(name)
@@ -192,7 +198,7 @@ impl Migration<'_> {
             && policy == Some("Retain")
             && volume.annotation(CLAIM_ANNOTATION) == Some(&manifest)
         {
-            return Ok(volume);
+            return Ok(Some(volume));
         }
 
         let mut patch = json!({
@@ -202,6 +208,9 @@ impl Migration<'_> {
             },
             "spec": {"persistentVolumeReclaimPolicy": "Retain"},
         });
+        if !is_known {
+            patch["metadata"]["annotations"][POLICY_ANNOTATION] = json!(policy);
+        }
         // A provisioner creates a PV with its reference to the PVC. Kubernetes sets that reference
         // only in a PV that existed before.
         if !is_known
@@ -209,7 +218,7 @@ impl Migration<'_> {
         {
             patch["metadata"]["annotations"][STATIC_ANNOTATION] = json!(policy);
         }
-        self.bindings().patch_volume(&volume, patch).await
+        self.bindings().patch_volume(&volume, patch).await.map(Some)
     }
 
     /// Finds the new volumes of all PVCs, in their order.

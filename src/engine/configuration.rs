@@ -1,0 +1,221 @@
+//! How an engine reads and carries the state that does not replicate.
+
+use std::hash::BuildHasher;
+
+use super::answer::stdout_of;
+use super::operation::Definition;
+use super::script::probe_argv;
+use crate::model::{
+    Answer, Applies, Configuration, ContainerName, Entry, EntryKey, Known, Pod, Probe, ProbeOutput,
+    Script, Workload,
+};
+
+/// The ID under which a snapshot has the configuration of a member.
+const ID: &str = "configuration";
+
+/// The lines around the entries. Without the second one, they are incomplete.
+const BEGIN: &str = Script::OPTIONAL_PART;
+const END: &str = "== end\n";
+
+const MAX_NAME_BYTES: usize = 200;
+
+/// An engine's part in keeping the configuration. The arguments of its operations are entries in
+/// the form of [`EntryKey::word`].
+pub(crate) struct Configurator {
+    /// The probe in whose exec the script runs, if that has succeeded.
+    pub(crate) probe: &'static str,
+    /// Prints a line for each entry, with tabs between these columns, or fails:
+    ///
+    /// ```text
+    /// KIND  NAME  default|template|volume|memory  now|at-restart|never  active|pending  VALUE
+    /// ```
+    ///
+    /// The kinds are those of [`crate::model::EntryKind`], in lower case.
+    ///
+    /// It shares the arguments and the timeout of that probe, but no variables. A value that may be
+    /// secret should be hashed, so that it stays in the container. A name with other characters
+    /// than letters, digits and `_.:@-` cannot be carried, unless the script encodes it.
+    pub(crate) script: fn(&Workload, &ContainerName) -> String,
+    /// Returns the values of the given entries on the primary.
+    pub(crate) export: Definition,
+    /// Reads those, and sets the given entries, and no others. It resets the ones that the primary
+    /// has not set, and keeps the earlier values unless they are kept already.
+    pub(crate) import: Definition,
+    /// Sets the earlier values again, if there are any, and discards them. Without arguments.
+    pub(crate) revert: Definition,
+    /// Only discards them. Without arguments.
+    pub(crate) discard: Definition,
+    /// `None` if no entry can exist only in memory.
+    pub(crate) memory: Option<MemoryKeeper>,
+}
+
+/// Keeps entries that exist only in memory across a restart.
+pub(crate) struct MemoryKeeper {
+    /// Writes the given entries to a file on the data volume.
+    pub(crate) save: Definition,
+    /// Sets the entries of that file, if it exists, and deletes it. Without arguments. Writes may
+    /// be paused, so it skips an entry that the server rejects: the last step reports that.
+    pub(crate) restore: Definition,
+}
+
+impl Configurator {
+    /// Lets the right one of the probes of a member also print its configuration.
+    pub(super) fn extend(&self, workload: &Workload, probe: &mut Probe) {
+        if probe.id != self.probe || Script::of(&probe.argv).is_none() {
+            return;
+        }
+        let added = probe_argv(&(self.script)(workload, &probe.container), &[]);
+        // `||` or `&&` after a subshell would disable `set -e` in it.
+        probe.argv[2] = format!(
+            "first_part() (\n{}\n)\nsecond_part() (\n\
+             {}\n)\nfirst_part \"$@\"\n\
+             part_code=$?\n[ \"$part_code\" = 0 ] || exit \"$part_code\"\n\
+             printf '{BEGIN}'\nsecond_part \"$@\" 2>/dev/null\n\
+             part_code=$?\n[ \"$part_code\" != 0 ] || printf '{END}'",
+            probe.argv[2], added[2]
+        );
+    }
+}
+
+/// Moves the configurations in the outputs of probes to outputs of their own, and replaces each
+/// value by a digest. The `key` must be random, and never be stored: a weak password could be
+/// guessed from a plain hash.
+pub fn separate_configurations(outputs: &mut Vec<ProbeOutput>, key: &impl BuildHasher) {
+    let mut separated = Vec::new();
+    for output in outputs.iter_mut() {
+        let Answer::Ended { stdout, .. } = &mut output.answer else {
+            continue;
+        };
+        let Some(start) = stdout.find(BEGIN) else {
+            continue;
+        };
+        let printed = stdout.split_off(start);
+        let answer = match with_digests(&printed[BEGIN.len()..], key) {
+            Some(stdout) => Answer::Ended {
+                exit_code: 0,
+                stdout,
+                stderr: String::new(),
+            },
+            None => Answer::Failed(
+                "the query lacks privileges, or needs a longer --probe-timeout".to_owned(),
+            ),
+        };
+        separated.push(ProbeOutput {
+            id: ID.to_owned(),
+            answer,
+            ..output.clone()
+        });
+    }
+    outputs.extend(separated);
+}
+
+fn with_digests(printed: &str, key: &impl BuildHasher) -> Option<String> {
+    let mut lines = Vec::new();
+    for line in printed.strip_suffix(END)?.lines() {
+        let [kind, name, place, applies, state, value] = columns(line)?;
+        let digest = key.hash_one((kind, name, value));
+        lines.push(format!(
+            "{kind}\t{name}\t{place}\t{applies}\t{state}\t{digest:016x}\n"
+        ));
+    }
+    Some(lines.concat())
+}
+
+fn columns(line: &str) -> Option<[&str; 6]> {
+    line.splitn(6, '\t').collect::<Vec<_>>().try_into().ok()
+}
+
+/// The configuration of a member; `None` if it was not queried.
+pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Known<Configuration>> {
+    if !outputs
+        .iter()
+        .any(|output| output.id == ID && output.pod.0 == pod.meta.name)
+    {
+        return None;
+    }
+    Some(match stdout_of(outputs, pod, ID) {
+        Ok(text) => Known::or_unknown(parse(text), "unexpected output"),
+        Err(why) => Known::Unknown(why),
+    })
+}
+
+fn parse(text: &str) -> Option<Configuration> {
+    let mut configuration = Configuration::default();
+    for line in text.lines() {
+        let [kind, name, place, applies, state, digest] = columns(line)?;
+        let key = EntryKey {
+            kind: kind.parse().ok()?,
+            name: as_word(name),
+        };
+        let entry = Entry {
+            digest: digest.to_owned(),
+            place: place.parse().ok()?,
+            applies: if key.name == name {
+                applies.parse().ok()?
+            } else {
+                Applies::Never
+            },
+            is_pending: state == "pending",
+        };
+        configuration.entries.insert(key, entry);
+    }
+    Some(configuration)
+}
+
+/// The owner of a pod chooses the names, which appear in sentences.
+fn as_word(name: &str) -> String {
+    let escape = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"_.:@-".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("[{byte:02x}]")
+        }
+    };
+    let mut word: String = name.bytes().take(MAX_NAME_BYTES).map(escape).collect();
+    word.truncate(MAX_NAME_BYTES);
+    word
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::RandomState;
+
+    use super::*;
+
+    #[test]
+    fn a_digest_cannot_be_reproduced_without_its_key() {
+        let printed = "setting\trequirepass\tmemory\tnow\tactive\thunter2\n== end\n";
+        let key = RandomState::new();
+        let kept = with_digests(printed, &key).unwrap();
+        assert!(!kept.contains("hunter2"));
+        assert_eq!(with_digests(printed, &key).unwrap(), kept);
+        assert_ne!(with_digests(printed, &RandomState::new()).unwrap(), kept);
+        assert_eq!(with_digests(&printed.replace(END, ""), &key), None);
+    }
+
+    #[test]
+    fn only_values_that_were_set_on_a_member_make_a_difference() {
+        let of = |text: &str| parse(&text.replace(' ', "\t")).unwrap();
+        let primary = of("setting a template now active 1\n\
+                          setting b volume now active 1\n\
+                          setting c volume now active 1\n\
+                          user x;y memory now active 1\n");
+        let replica = of("setting a template now active 2\n\
+                          setting b template never active 2\n\
+                          setting c default now active 1\n\
+                          setting d volume at-restart active 1\n");
+        let found: Vec<String> = primary
+            .differences(&replica)
+            .iter()
+            .map(|one| format!("{} {:?} {}", one.key, one.applies, one.is_set_on_primary))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                "user x[3b]y Never true",
+                "b Never true",
+                "d AtRestart false"
+            ]
+        );
+    }
+}

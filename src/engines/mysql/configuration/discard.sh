@@ -1,0 +1,3 @@
+# Deletes the records that `import.sh` has kept.
+rm -f "$earlier_file"
+ok

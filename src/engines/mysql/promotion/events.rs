@@ -1,0 +1,95 @@
+//! Scheduled events are disabled on replicas, and stay so after a promotion. A replica does not
+//! even record which of them are enabled on its source.
+//! <https://dev.mysql.com/doc/refman/8.4/en/replication-features-invoked.html>
+
+use super::Switchover;
+use super::steps::COMMAND_TIMEOUT;
+use crate::engine::{MemberServer, Promotion};
+use crate::engines::mysql::operations;
+use crate::engines::mysql::server::{Event, Server};
+use crate::phrase::{Text, few, text};
+use crate::plan::{AppliedWhen, Operation, Step, Undo};
+
+/// Disables the events before the fence, and enables them on the new primary after the pause.
+pub(super) fn carry<Details>(switchover: &Switchover<'_>, promotion: &mut Promotion<Details>) {
+    let primary = switchover.primary;
+    let names: Vec<&String> = enabled(primary).map(|event| &event.name).collect();
+    if names.is_empty() && enabled(switchover.candidate).next().is_none() {
+        return;
+    }
+
+    if !names.is_empty() {
+        promotion.interim_notes.push(text!(
+            "scheduled events skip the runs that are due during the switchover: {}",
+            few(&names)
+        ));
+        // A group stops their writes with `super_read_only`, and may elect this member again.
+        if !primary.is_group_member() {
+            promotion.before.push(suspend(switchover.from, primary));
+        }
+    }
+
+    let new_primary = switchover.request.new_primary();
+    let effect = new_primary.poll(
+        format!(
+            "enable the same scheduled events on {} as before",
+            new_primary.pod.name
+        ),
+        operation("take-over", primary),
+    );
+    let undo = Undo::NotNeeded {
+        why: "events run on the current primary".to_owned(),
+    };
+    promotion
+        .after
+        .push(Step::idempotent(effect, undo, COMMAND_TIMEOUT));
+}
+
+/// Names the events that will not run on `primary` with the data of `server`. Enabling all of them
+/// would also start those that somebody has disabled.
+pub(super) fn disabled_note(primary: &MemberServer, server: &Server) -> Option<Text> {
+    let disabled = server.events.iter().filter(|event| !event.is_enabled);
+    let names: Vec<&String> = disabled.map(|event| &event.name).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let scheduler = if server.is_on("event_scheduler") {
+        ""
+    } else {
+        " and event_scheduler"
+    };
+    Some(text!(
+        "scheduled events do NOT run on {} until you enable them{scheduler}: {}",
+        primary.pod.name,
+        few(&names)
+    ))
+}
+
+fn suspend(member: &MemberServer, primary: &Server) -> Step {
+    let name = &member.pod.name;
+    let effect = member.poll(
+        format!("disable the scheduled events on {name}, and wait for running ones"),
+        operation("suspend", primary),
+    );
+    let revert = member.poll(
+        format!("enable the scheduled events on {name} again"),
+        operation("resume", primary),
+    );
+    let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
+    Step::idempotent(effect, undo, COMMAND_TIMEOUT)
+}
+
+fn operation(action: &str, primary: &Server) -> Operation {
+    let scheduler = if primary.is_on("event_scheduler") {
+        "ON"
+    } else {
+        "OFF"
+    };
+    let mut arguments = vec![action, scheduler];
+    arguments.extend(enabled(primary).map(|event| event.id.as_str()));
+    operations::MOVE_EVENTS.with(&arguments)
+}
+
+fn enabled(server: &Server) -> impl Iterator<Item = &Event> {
+    server.events.iter().filter(|event| event.is_enabled)
+}

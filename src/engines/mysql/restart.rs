@@ -1,0 +1,73 @@
+//! A restart or a migration in which a member keeps its role.
+
+use super::server::Server;
+use super::{operations, preconditions};
+use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest};
+use crate::model::{PodName, Rule};
+use crate::phrase::{Text, text};
+use crate::plan::{Step, Timeout, Undo};
+
+/// Longer than the limit in `reconnect.sh`.
+const RECONNECT_TIMEOUT: Timeout = Timeout::seconds(120);
+
+pub(super) fn maintenance(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
+    let mut planned = Maintenance::default();
+    let probed_pods = answers.parse(Server::read);
+    let Some(probed) = probed_pods.named(request.name.as_str()) else {
+        return planned;
+    };
+    let Some(server) = probed.server() else {
+        return planned;
+    };
+
+    // A replica is never refused: its start script may give it the current password.
+    if server.channels.is_empty() {
+        planned.objections =
+            preconditions::objections(answers, &probed_pods, probed.name(), Rule::Login);
+    }
+    if let Some(member) = request.own_server(probed.pod) {
+        planned.before.extend(preconditions::flush(&member, server));
+    }
+    planned
+}
+
+pub(super) fn notes(answers: &ProbeAnswers<'_>, pod: &PodName) -> Vec<Text> {
+    let probed_pods = answers.parse(Server::read);
+    let mut notes = Vec::from_iter(preconditions::untested_logins_note(
+        answers,
+        &probed_pods,
+        pod.as_str(),
+    ));
+    if let Some(probed) = probed_pods.named(pod.as_str())
+        && let Some(error) = preconditions::login_error(answers, probed)
+    {
+        notes.push(text!(
+            "{pod} replicates again only if it starts with another login: {error}"
+        ));
+    }
+    notes
+}
+
+/// Makes the replicas of a restarted member connect before their next retry.
+pub(super) fn reconnect(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {
+    let probed_pods = answers.parse(Server::read);
+    let replicas = preconditions::replicas_of(&probed_pods, request.name.as_str());
+    let mut steps = Vec::new();
+    for (pod, container) in &request.remaining {
+        if let Some(container) = container
+            && replicas
+                .iter()
+                .any(|replica| replica.name() == pod.meta.name)
+        {
+            let effect = MemberServer::in_container(pod, container.clone()).command(
+                format!("make {} reconnect to {}", pod.meta.name, request.name),
+                operations::RECONNECT.with(&[]),
+            );
+            let undo = Undo::NotNeeded {
+                why: "the replica would reconnect by itself".to_owned(),
+            };
+            steps.push(Step::idempotent(effect, undo, RECONNECT_TIMEOUT));
+        }
+    }
+    steps
+}

@@ -1,0 +1,3 @@
+# Deletes the backup.
+discard_saved_setting configuration
+ok

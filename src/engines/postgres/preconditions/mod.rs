@@ -1,0 +1,300 @@
+//! What is checked, announced and prepared before a server stops, whatever the method is:
+//! switchover, exchange, election, Patroni, or a restart or migration in place.
+//!
+//! ```text
+//! logins       every standby can log in again
+//! commits      no commit depends on a delayed standby, which reconnects only after its delay
+//! replay       queries that block it are ended before the pause
+//! statements   long and prepared transactions are announced
+//! unlogged     a promotion empties these tables, and so does a kill
+//! checkpoint   a step, unless the method has its own: `next-start.sh`, and Patroni
+//! ```
+
+mod probe;
+
+use self::probe::Login;
+pub(super) use self::probe::probe;
+use super::promotion::{Failover, Switchover, check_unlogged_tables};
+use super::server::Server;
+use super::topology::{ProbedPods, read_pods};
+use super::{archive_before_stop, operations};
+use crate::engine::replication::Responding;
+use crate::engine::{
+    Maintenance, MemberServer, ProbeAnswers, Promotion, PromotionRequest, RemovalRequest,
+};
+use crate::model::{Objection, PodName, Rule, SyncState, Topology};
+use crate::phrase::{Text, few, text};
+use crate::plan::{Step, Timeout, Undo};
+
+/// Open transactions of at least this age are announced.
+const LONG_TRANSACTION_MS: i64 = 30_000;
+
+/// The default of `max_standby_streaming_delay`.
+const USUAL_CONFLICT_DELAY_MS: i64 = 30_000;
+
+/// Longer than the limits in `checkpoint.sh`.
+const PREPARATION_TIMEOUT: Timeout = Timeout::seconds(300);
+
+/// Adds the preconditions to any method that replaces a running primary.
+pub(super) fn add_to_switchover<Details>(
+    switchover: &Switchover<'_>,
+    promotion: &mut Promotion<Details>,
+) {
+    let answers = switchover.answers;
+    let from = &switchover.from.pod.name;
+
+    let objections = &mut promotion.objections;
+    for (member, _) in switchover.members() {
+        objections.extend(check_login(answers, &member.pod.name, Rule::Replicating));
+    }
+    objections.extend(check_commits(answers.topology));
+    objections.extend(check_blocked_replay(switchover));
+    objections.extend(check_unlogged_tables(answers));
+    if switchover.primary.is_backed_up() {
+        let reason = format!("a base backup of {from} is running");
+        objections.push(
+            Rule::Backup
+                .transient(reason)
+                .requirement("the switchover would abort it"),
+        );
+    }
+
+    if let Some(prepared) = &switchover.primary.prepared
+        && prepared.count > 0
+    {
+        promotion.notes.push(text!(
+            "prepared transactions that keep their locks on the new primary: {}",
+            prepared.count
+        ));
+    }
+    promotion.notes.extend(delay_notes(&switchover.siblings));
+    promotion
+        .interim_notes
+        .extend(transaction_note(from, switchover.primary));
+    promotion
+        .interim_notes
+        .extend(untested_logins_note(answers, switchover.probed_pods));
+
+    for (member, server) in switchover.replicas() {
+        promotion.before.extend(catch_up(member, server));
+    }
+}
+
+pub(in crate::engines) fn add_to_patroni_switchover<Details>(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    from: &MemberServer,
+    promotion: &mut Promotion<Details>,
+) {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    // The planner refuses a switchover while a server does not respond.
+    if let Ok(switchover) = Switchover::read(answers, request, &probed_pods, from) {
+        add_to_switchover(&switchover, promotion);
+    }
+}
+
+/// Adds the part that applies without a primary. None of it refuses a failover.
+pub(in crate::engines) fn in_failover<Details>(
+    failover: &Failover<'_>,
+    mut promotion: Promotion<Details>,
+) -> Promotion<Details> {
+    promotion
+        .before
+        .extend(catch_up(&failover.request.candidate, failover.candidate));
+    for (member, server) in &failover.siblings {
+        if let Some(step) = catch_up(member, server) {
+            promotion.after.insert(0, step);
+        }
+    }
+    promotion.notes.extend(delay_notes(&failover.siblings));
+    promotion
+}
+
+/// The objections and steps before a restart or a migration in place.
+pub(in crate::engines) fn maintenance(
+    answers: &ProbeAnswers<'_>,
+    request: &RemovalRequest<'_>,
+) -> Maintenance {
+    let mut planned = Maintenance::default();
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let Some(probed) = probed_pods.named(request.name.as_str()) else {
+        return planned;
+    };
+    let Some(server) = probed.server() else {
+        return planned;
+    };
+
+    // A standby is never refused: its restart may give it the current password.
+    if !server.in_recovery {
+        for standby in probed_pods.except(probed.name()) {
+            planned
+                .objections
+                .extend(check_login(answers, standby.name(), Rule::Login));
+        }
+        planned.objections.extend(check_commits(answers.topology));
+    }
+
+    planned.before.extend(archive_before_stop(answers, request));
+    if let Some(member) = request.own_server(probed.pod) {
+        planned.before.extend(checkpoint(&member, server));
+    }
+    planned
+}
+
+/// The notes on a restart or a migration in place.
+pub(in crate::engines) fn stop_notes(answers: &ProbeAnswers<'_>, pod: &PodName) -> Vec<Text> {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let Ok(server) = probed_pods.answer_of(pod.as_str()) else {
+        return Vec::new();
+    };
+
+    let mut notes = Vec::from_iter(transaction_note(pod.as_str(), server));
+    if server.is_delayed() {
+        notes.push(delay_note(pod.as_str()));
+    }
+    if server.in_recovery {
+        if let Some(Login::Rejected(error)) = probe::login(answers, pod.as_str()) {
+            notes.push(text!(
+                "{pod} replicates again only if it starts with another login: {error}"
+            ));
+        }
+        return notes;
+    }
+
+    notes.extend(untested_logins_note(answers, &probed_pods));
+    let tables = match probe::unlogged_tables(answers, pod.as_str()) {
+        Ok(tables) if tables.is_empty() => return notes,
+        Ok(tables) => few(&tables),
+        Err(why) => format!("unknown ({why})"),
+    };
+    notes.push(text!(
+        "if {pod} is killed after its grace period, its unlogged tables are emptied: {tables}"
+    ));
+    notes
+}
+
+/// The step that shortens the shutdown of a server; `None` if the user may not run it.
+pub(super) fn checkpoint(member: &MemberServer, server: &Server) -> Option<Step> {
+    if server.is_superuser != Some(true) {
+        return None;
+    }
+    let description = format!("run a checkpoint on {}", member.pod.name);
+    let effect = member.command(description, operations::CHECKPOINT.with(&[]));
+    let undo = Undo::NotNeeded {
+        why: "a checkpoint changes no data".to_owned(),
+    };
+    Some(Step::idempotent(effect, undo, PREPARATION_TIMEOUT))
+}
+
+/// The step for a standby whose replay is blocked now, or may be blocked for long.
+fn catch_up(member: &MemberServer, server: &Server) -> Option<Step> {
+    if server.is_delayed() || server.replay_paused == Some(true) {
+        return None;
+    }
+    let setting = server.settings.max_standby_streaming_delay.as_deref()?;
+    let ends_queries_soon = (0..=USUAL_CONFLICT_DELAY_MS).contains(&setting.parse::<i64>().ok()?);
+    if ends_queries_soon && server.replay_blockers.is_none() {
+        return None;
+    }
+
+    let description = format!(
+        "end the transactions on {} if they block WAL replay",
+        member.pod.name
+    );
+    let effect = member.poll(description, operations::CATCH_UP.with(&[]));
+    let undo = Undo::NotNeeded {
+        why: "transactions on a standby change no data".to_owned(),
+    };
+    Some(Step::idempotent(effect, undo, PREPARATION_TIMEOUT))
+}
+
+fn check_login(answers: &ProbeAnswers<'_>, pod: &str, rule: Rule) -> Option<Objection> {
+    let Login::Rejected(error) = probe::login(answers, pod)? else {
+        return None;
+    };
+    let objection = rule
+        .permanent(format!("a new replication login of {pod} fails: {error}"))
+        .requirement("all standbys must reconnect after the primary has stopped");
+    Some(objection.fix(format!(
+        "make the role, pg_hba.conf and the login of {pod} (primary_conninfo) agree"
+    )))
+}
+
+fn check_commits(topology: &Topology) -> Option<Objection> {
+    let required = topology.sync.as_ref()?.wanted as usize;
+    let synchronous = topology
+        .members
+        .iter()
+        .filter(|member| member.sync.is_some_and(|state| state != SyncState::Async));
+    let (delayed, others): (Vec<_>, Vec<_>) =
+        synchronous.partition(|member| topology.is_delayed(&member.pod));
+    if others.len() >= required {
+        return None;
+    }
+    let reason = format!(
+        "commits wait for the delayed standby {}",
+        delayed.first()?.pod
+    );
+    Some(
+        Rule::SyncStandby
+            .permanent(reason)
+            .requirement("it reconnects only after its delay, and commits would hang until then"),
+    )
+}
+
+/// Names the cause of a lag that the planner refuses. With less lag, [`catch_up`] is enough.
+fn check_blocked_replay(switchover: &Switchover<'_>) -> Option<Objection> {
+    let oldest = switchover.candidate.replay_blockers.as_ref()?.first()?;
+    let replayed = switchover.candidate.replay_lsn?;
+    let lag = switchover.primary.wal_end()?.0.saturating_sub(replayed.0);
+    if lag <= switchover.request.max_lag_bytes {
+        return None;
+    }
+    let name = &switchover.request.candidate.pod.name;
+    let reason = format!("a transaction blocks WAL replay on {name}; the oldest has PID {oldest}");
+    Some(
+        Rule::Lag
+            .transient(reason)
+            .fix("raise --max-lag: the plan then ends it before writes pause"),
+    )
+}
+
+fn transaction_note(pod: &str, server: &Server) -> Option<Text> {
+    let age = server
+        .oldest_transaction_ms
+        .filter(|age| *age >= LONG_TRANSACTION_MS)?;
+    Some(text!(
+        "a transaction on {pod} is {}s old and will be rolled back",
+        age / 1000
+    ))
+}
+
+fn untested_logins_note(answers: &ProbeAnswers<'_>, probed_pods: &ProbedPods<'_>) -> Option<Text> {
+    let mut untested = Vec::new();
+    for (probed, _) in probed_pods.responding() {
+        if probe::login(answers, probed.name()) == Some(Login::Untested) {
+            untested.push(probed.name());
+        }
+    }
+    if untested.is_empty() {
+        return None;
+    }
+    Some(text!(
+        "not checked: a new replication login of {}",
+        few(&untested)
+    ))
+}
+
+fn delay_notes(standbys: &[Responding<'_, Server>]) -> Vec<Text> {
+    let delayed = standbys.iter().filter(|(_, server)| server.is_delayed());
+    delayed
+        .map(|(member, _)| delay_note(&member.pod.name))
+        .collect()
+}
+
+fn delay_note(pod: &str) -> Text {
+    text!(
+        "{pod} is not awaited: it reconnects after its delay, and needs a rebuild if the primary \
+         lacks its WAL by then"
+    )
+}

@@ -1,0 +1,91 @@
+# Finds address, TLS and login of the server from its process and its files, if the variables of the
+# container do not lead to it.
+
+# Whether anything replies. Sets $pong.
+replies() {
+  if pong=$(cli PING 2>&1 </dev/null); then return 0; fi
+  case $pong in *'max number of clients'*) ;; *) return 1 ;; esac
+}
+# Prints the address in the title of the server: `*:6379`, or `unixsocket:PATH`.
+titled_address() {
+  for process in /proc/[0-9]*; do
+    read -r program <"$process/comm" || continue
+    case $program in redis-server | valkey-server) ;; *) continue ;; esac
+    read -r _ address mode <"$process/cmdline" || true
+    case $address$mode in
+      *sentinel* | *kubectl-stateful*) ;;
+      *:*) echo "$address" && return ;;
+    esac
+  done 2>/dev/null
+}
+find_address() {
+  address=$(titled_address)
+  case $address in
+    unixsocket:*) socket=${address#*:} ;;
+    '*':* | 0.0.0.0:* | :* | -*) port=${address##*:} ;;
+    *:*) host=${address%:*} port=${address##*:} ;;
+    *)
+      port=$(first_number "$(configured port)" "$port")
+      if [ "$port" = 0 ]; then port=$(first_number "$(configured tls-port)" 0); fi ;;
+  esac
+  if [ "$port" = "$(configured tls-port)" ]; then use_tls; fi
+  if replies; then return; fi
+  # A port with TLS closes a plain connection, but so does a server that stops.
+  case $pong in *'reset by peer'* | *'closed the connection'* | *'Protocol error'*)
+    was_encrypted=$encrypted
+    use_tls
+    if replies; then return; fi
+    encrypted=$was_encrypted ;;
+  esac
+  refusal=$pong
+  if socket=$(configured unixsocket) && replies; then return; fi
+  socket=
+  case $refusal in
+    '' | *'Connection refused'*) return ;;
+    *certificate*) [ -n "${tls_authority-}" ] || no_setting REDIS_TLS_CA_FILE ;;
+  esac
+  # A server that requires a certificate of its clients only closes the connection.
+  if [ -n "${tls_authority-}" ]; then
+    [ -n "$tls_certificate" ] || no_setting REDIS_TLS_CERT_FILE
+    [ -n "$tls_key" ] || no_setting REDIS_TLS_KEY_FILE
+  fi
+}
+# Keeps the user $1 and the password $2 if the server accepts them.
+try_login() {
+  [ -n "$2" ] || return 1
+  case $(log_in_as "$1" "$2" && cli ROLE 2>&1 </dev/null) in *master* | *slave*) ;; *) return 1 ;; esac
+  password=$2
+  log_in_as "$1" "$2"
+}
+# Prints `USER PASSWORD` for the first user with all commands in the files. It may have only a hash.
+print_administrator() {
+  { printf '%s\n' "$directives" && print_directives "$(configured aclfile)"; } | while read -r _ name account rules; do
+    case "$name $rules " in *' off '* | *'+@all '*-@*) continue ;; user*' +@all '* | user*' allcommands '*) ;; *) continue ;; esac
+    case " $rules" in *' >'*) secret=${rules#*>} ;; *) secret=$password ;; esac
+    if [ -n "$secret" ]; then printf '%s\n' "$account ${secret%% *}" && break; fi
+  done
+}
+find_login() {
+  account=$(env_or_file REDIS_USERNAME VALKEY_USERNAME REDIS_USER VALKEY_USER)
+  if [ -n "$account" ] && try_login "$account" "$password"; then return; fi
+  secret=$(configured requirepass) || true
+  # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user.
+  case $secret$(configured masteruser primaryuser) in '' | default) secret=${secret:-$(configured masterauth primaryauth || true)} ;; esac
+  if try_login '' "$secret"; then return; fi
+  account=$(print_administrator)
+  if try_login "${account%% *}" "${account#* }"; then return; fi
+  # The error of the next command distinguishes a rejected password from a missing one.
+  password=${password:-$secret}
+  log_in_as '' "$password"
+}
+if [ "$server_kind" = server ]; then
+  # A client that has timed out prints nothing.
+  if ! replies && [ -n "$pong" ]; then
+    guess_directives
+    find_address
+  fi
+  case $pong in *NOAUTH*)
+    guess_directives
+    find_login ;;
+  esac
+fi

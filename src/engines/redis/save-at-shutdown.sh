@@ -1,0 +1,5 @@
+# Gives a server without save points one that is never reached: only a server with save points
+# writes a snapshot when it stops.
+points=$(setting save) || again "its save points are unknown"
+if [ -z "$points" ]; then set_setting save '2000000000 2000000000'; fi
+ok

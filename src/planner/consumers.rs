@@ -1,0 +1,71 @@
+//! The effect of a plan on the outside consumers of a binary log.
+
+use std::collections::BTreeMap;
+
+use super::Situation;
+use super::restart::Action;
+use crate::model::{PodName, Positioning};
+use crate::phrase::few;
+use crate::plan::Goal;
+
+/// The binary log that a consumer finds when it reconnects.
+#[derive(Clone, Copy)]
+pub(super) enum NextLog {
+    Same,
+    /// That of other data, whose files may have the same names.
+    Other,
+}
+
+/// Names the consumers that are connected to a member, the worst consequence first.
+pub(super) fn caveats(situation: &Situation<'_>, member: &PodName, next: NextLog) -> Vec<String> {
+    let Some(found) = situation.topology.member(member) else {
+        return Vec::new();
+    };
+    let mut groups: BTreeMap<Positioning, Vec<&str>> = BTreeMap::new();
+    for consumer in &found.consumers {
+        groups
+            .entry(consumer.positioning)
+            .or_default()
+            .push(&consumer.name);
+    }
+
+    let mut caveats = Vec::new();
+    for (positioning, names) in groups {
+        let consequence = match (next, positioning) {
+            (NextLog::Same, _) | (NextLog::Other, Positioning::Gtid) => "must reconnect",
+            (NextLog::Other, Positioning::File) => "LOSE their position",
+            (NextLog::Other, Positioning::Unknown) => "LOSE their position unless they use GTIDs",
+        };
+        caveats.push(format!(
+            "binary log consumers {consequence}: {}",
+            few(&names)
+        ));
+    }
+    caveats
+}
+
+/// The caveats of a plan that replaces the primary `from`.
+pub(super) fn in_promotion(situation: &Situation<'_>, from: &PodName, goal: &Goal) -> Vec<String> {
+    let mut found = caveats(situation, from, NextLog::Other);
+    if let Goal::Exchange { candidate, .. } = goal {
+        found.extend(caveats(situation, candidate, NextLog::Other));
+    }
+    found
+}
+
+/// The caveats of a rolling restart.
+pub(super) fn in_actions(situation: &Situation<'_>, actions: &[Action]) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut demoted = None;
+    for action in actions {
+        if let Action::Switchover { from, .. } = action {
+            demoted = Some(from);
+            found.extend(caveats(situation, from, NextLog::Other));
+        } else if let Action::Restart { pod, .. } = action
+            && demoted != Some(pod)
+        {
+            found.extend(caveats(situation, pod, NextLog::Same));
+        }
+    }
+    found
+}

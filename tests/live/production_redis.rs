@@ -1,0 +1,152 @@
+//! Redis and Valkey as they are configured and used in production: after every job it is the same
+//! database.
+
+use crate::migrate::migrate_member;
+use crate::support::{
+    Dialect, Job, MAY_CRASH, Method, Namespace, Oracle, TWO_MEMBERS, edited, eventually, proves,
+    workload,
+};
+
+const WITHOUT_CONFIG: (&str, &str) = (
+    "'appendonly yes'",
+    "'appendonly yes' 'rename-command CONFIG \"\"'",
+);
+
+/// Starts a master and one replica.
+fn start<'n>(namespace: &'n Namespace, changes: &[(&str, &str)]) -> Oracle<'n> {
+    let manifest = edited(&workload("redis"), changes);
+    namespace.start(&edited(&manifest, &[TWO_MEMBERS]), "redis", 2);
+    Oracle::begin(namespace, Dialect::REDIS, "redis-rw")
+}
+
+fn users_and_settings_follow_the_master(image: &str) {
+    let namespace = Namespace::new("redis-configured");
+    let oracle = start(&namespace, &[("library/redis:7", image)]);
+    oracle.query("redis-0", "CONFIG REWRITE");
+    let mut screens = namespace.stateful(&["status", "redis", "-o", "wide"]).ok();
+    for name in ["maxmemory-policy", "auditor_1"] {
+        assert!(screens.contains(name), "{name}: {screens}");
+    }
+    screens += &namespace.switch_over("redis", Method::Exchange).combined();
+    oracle.assert_same("an exchange");
+
+    // From here on, the changes exist only in memory.
+    oracle.configure_primary();
+    screens += &namespace.job("restart redis-0").combined();
+    oracle.assert_same("a restart in place");
+    oracle.configure_primary();
+    screens += &namespace.switch_over("redis", Method::Service).combined();
+    oracle.assert_same("a switchover");
+
+    // The hashes in an ACL have no salt, so they reveal weak passwords.
+    let hash = oracle.sh("printf %s $USER_PASSWORD | sha256sum | cut -c 1-64");
+    assert!(!screens.contains(&hash), "{screens}");
+    assert!(!namespace.field("configmap", "{.items}").contains(&hash));
+}
+
+#[test]
+fn users_and_settings_of_redis_follow_the_master() {
+    users_and_settings_follow_the_master("library/redis:7");
+}
+
+#[test]
+fn users_and_settings_of_valkey_follow_the_master() {
+    users_and_settings_follow_the_master("valkey/valkey:8");
+}
+
+#[test]
+fn every_job_works_without_the_command_config() {
+    let namespace = Namespace::new("redis-hardened");
+    let oracle = start(&namespace, &[WITHOUT_CONFIG, MAY_CRASH]);
+    namespace.switch_over("redis", Method::Exchange);
+    oracle.assert_announced(Job::Planned, "an exchange");
+    namespace.job("restart redis");
+    proves(migrate_member(&namespace, "redis-1", &[]));
+    namespace.job("cleanup redis");
+    oracle.assert_announced(Job::Planned, "a restart and a migration");
+
+    // The plugin chooses the method: without CONFIG REWRITE, a role may not last.
+    namespace.use_method("redis", Method::Service);
+    namespace.job("promote redis --to 1");
+    oracle.assert_announced(Job::Planned, "a switchover");
+
+    namespace.crash(&namespace.write_target("redis"), "redis-server");
+    let failover = namespace.job("promote redis --failover --accept-loss any");
+    namespace.rebuild_if_printed(&failover);
+    oracle.assert_announced(Job::Failover, "a failover");
+}
+
+#[test]
+fn a_rewritten_file_outside_the_pvc_loses_no_key() {
+    let namespace = Namespace::new("redis-rewritten");
+    let changes = [
+        TWO_MEMBERS,
+        ("'appendonly yes'", "'appendonly no'"),
+        ("redis.conf", "/tmp/redis.conf"),
+    ];
+    namespace.start(&edited(&workload("redis"), &changes), "redis", 2);
+    let send = |words: &str| {
+        let line = format!("--no-auth-warning -a $REDIS_PASSWORD {words}");
+        cli(&namespace, "redis-0", &line)
+    };
+    send("CONFIG SET appendonly yes save ''");
+    send("CONFIG REWRITE");
+    send("SET key kept");
+    namespace.job("restart redis-0 --allow downtime");
+    assert!(send("ROLE").starts_with("master"), "it restarts in place");
+    assert_eq!(send("GET key"), "kept");
+}
+
+fn cli(namespace: &Namespace, pod: &str, words: &str) -> String {
+    let output = namespace
+        .exec(pod, &["sh", "-c", &format!("redis-cli -e {words}")])
+        .ok();
+    output.trim().to_owned()
+}
+
+/// Proves that cache-0 accepts a write, and that cache-1 gets it and has all earlier ones.
+#[track_caller]
+fn assert_counts_to(namespace: &Namespace, expected: &str) {
+    assert_eq!(cli(namespace, "cache-0", "INCR counter"), expected);
+    eventually("the write on the replica", || {
+        let found = namespace
+            .exec("cache-1", &["redis-cli", "GET", "counter"])
+            .combined();
+        if found.trim() == expected {
+            Ok(())
+        } else {
+            Err(found)
+        }
+    });
+}
+
+#[test]
+fn a_cache_without_pvcs_gets_its_master_back_and_loses_its_keys_only_as_announced() {
+    let namespace = Namespace::new("redis-cache");
+    namespace.start(&workload("redis-cache"), "cache", 2);
+    assert_counts_to(&namespace, "1");
+    namespace.job("restart cache-1");
+    assert_counts_to(&namespace, "2");
+    proves("a replica that resyncs needs no override");
+
+    for (line, count) in [
+        ("promote cache --to cache-0", "3"),
+        ("promote cache --failover --accept-loss any", "4"),
+    ] {
+        // A sentinel sends this to a server that it knows both by name and by address.
+        let address = namespace.field("pod/cache-0", "{.status.podIP}");
+        cli(&namespace, "cache-0", &format!("REPLICAOF {address} 6379"));
+        namespace.job_with_fixes(line);
+        assert_counts_to(&namespace, count);
+    }
+    proves("the screens lead from a database without a master to one with all keys");
+
+    namespace.refuses(&["restart", "cache", "--dry-run"], &["data-loss"]);
+    let screen = namespace.job("restart cache --allow data-loss").combined();
+    let data = screen
+        .lines()
+        .find(|line| line.starts_with("  data "))
+        .expect("the line `data`");
+    assert!(data.contains("all ") && !data.contains("kept"), "{data}");
+    assert_counts_to(&namespace, "1");
+}

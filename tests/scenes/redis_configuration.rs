@@ -1,0 +1,145 @@
+//! Redis with values that exist only in memory, and with hardened servers.
+
+use serde_json::json;
+
+use crate::exec::prints;
+use crate::postgres::on_three_nodes;
+use crate::recorded;
+use crate::report::finding;
+use crate::scene::{Scene, steps_of};
+
+const AS_STARTED: &str = "== next-start\nsame\n";
+const IN_MEMORY: &str =
+    "user\tapp\tmemory\tnow\tactive\thunter2\nsetting\tmodule:search\tmemory\tnever\tactive\t1\n";
+
+/// redis-0 stays the master. All answers have the `sections`, and only redis-0 has the `entries`.
+fn redis(sections: &'static str, entries: &'static str) -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.patch(
+        "statefulsets/redis",
+        json!({"metadata": {"annotations": null}}),
+    );
+    scene.exec(move |_, call| {
+        let files = "== dir\ndir\n/data\n== dbfilename\ndbfilename\ndump.rdb\n";
+        let mut state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
+            .replace("10.102.131.9", "10.0.0.2")
+            .replace("10.102.129.9", "10.0.0.3")
+            .replace("== end", &format!("{files}{sections}== end"));
+        if call.argv[2].contains("== configuration") {
+            state += "\n== configuration\n";
+            if call.ordinal() == 0 {
+                state += entries;
+            }
+            state += "== end\n";
+        }
+        prints(state)
+    });
+    scene
+}
+
+/// Asserts that a plan has effects with these texts, in this order.
+#[track_caller]
+fn assert_order(scene: &Scene, command: &[&str], texts: &[&str]) {
+    let plan = scene.plan(command);
+    assert!(!plan.to_string().contains("hunter2"));
+    let steps = steps_of(&plan);
+    let mut effects = steps
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|step| step["effect"].to_string());
+    for text in texts {
+        assert!(
+            effects.any(|effect| effect.contains(text)),
+            "{text}: {steps}"
+        );
+    }
+}
+
+#[test]
+fn an_exchange_tests_logins_and_restores_the_memory_of_both_members() {
+    assert_order(
+        &redis("== next-start\nsame\n== login\nyes\n", IN_MEMORY),
+        &["promote", "redis", "--to", "1"],
+        &[
+            "configure redis-1 like redis-0: user app",
+            "unsaved configuration of redis-0",
+            "unsaved configuration of redis-1",
+            "redis-2 can log in to redis-0",
+            "redis.fence",
+            "saved configuration on redis-0",
+            "saved configuration on redis-1",
+        ],
+    );
+}
+
+#[test]
+fn a_reconfigured_master_restarts_without_an_override_and_keeps_its_users() {
+    let scene = redis("== next-start\neither\n", IN_MEMORY);
+    let shown = scene
+        .run(&["restart", "redis-0", "--dry-run"])
+        .expect_exit(0);
+    assert!(
+        shown.contains("LOST from the memory of redis-0: module:search"),
+        "{shown:?}"
+    );
+
+    let done = scene
+        .run(&["restart", "redis-0", "--yes", "--timeout=20s"])
+        .expect_exit(0);
+    for step in [
+        "save the unsaved configuration of redis-0",
+        "save a snapshot when it stops",
+        "apply the saved configuration on redis-0",
+    ] {
+        assert!(done.contains(step), "{done:?}");
+    }
+}
+
+#[test]
+fn a_restarted_master_gets_its_users_before_its_replicas_are_awaited() {
+    let shown = redis(AS_STARTED, IN_MEMORY)
+        .run(&["restart", "redis-0", "--dry-run", "-o", "wide"])
+        .expect_exit(0);
+    let (_, rest) = shown.stdout.rsplit_once("apply the saved").unwrap();
+    let (restore, _) = rest.split_once("compare the configuration").unwrap();
+    assert!(restore.contains("redis-1"), "{shown:?}");
+}
+
+#[test]
+fn a_migration_saves_the_memory_before_it_stops_the_member() {
+    let mut scene = redis(AS_STARTED, IN_MEMORY);
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene.install_mover();
+    assert_order(
+        &scene,
+        &[
+            "migrate", "redis-0", "--to", "node-4", "--allow", "downtime",
+        ],
+        &[
+            "redis.save-configuration",
+            "evict",
+            "redis.restore-configuration",
+        ],
+    );
+}
+
+#[test]
+fn a_master_that_cannot_write_both_files_is_not_restarted() {
+    let scene = redis("== next-start\neither\n== without-config\nyes\n", "");
+    let refused = scene
+        .run(&["restart", "redis-0", "--dry-run"])
+        .expect_exit(4);
+    assert!(refused.contains("data-loss"), "{refused:?}");
+}
+
+#[test]
+fn replicas_count_towards_maxclients() {
+    let scene = redis("== connections\nconnected_clients:9\nmaxclients:10\n", "");
+    let report = scene.status("redis");
+    let found = finding(&report, "connections-exhausted").to_string();
+    assert!(
+        found.contains("redis-0") && found.contains("maxclients"),
+        "{found}"
+    );
+}

@@ -1,0 +1,164 @@
+//! Redis: settings and users, which do not replicate, and hardened servers.
+
+use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::model::{Place, Role, entry_names};
+
+use super::redis::{REDIS, redis_cli, start_with_data};
+use super::set::StatefulSet;
+
+#[track_caller]
+fn run(set: &StatefulSet, ordinal: usize, line: &str) -> String {
+    let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+    set.run_operation(ordinal, &format!("redis.{}", words[0]), &words[1..], "")
+        .unwrap()
+}
+
+fn differences(set: &StatefulSet) -> Vec<String> {
+    let found = set.configuration(0).differences(&set.configuration(1));
+    found
+        .iter()
+        .map(|difference| difference.key.word())
+        .collect()
+}
+
+fn carry(set: &StatefulSet) {
+    let keys = differences(set);
+    let values = run(set, 0, &format!("export-configuration {}", keys.join(" ")));
+    set.run_operation(1, "redis.import-configuration", &keys, &values)
+        .unwrap();
+}
+
+/// Stops a server cleanly, and starts it with further lines in its configuration file.
+fn restart_with(set: &mut StatefulSet, ordinal: usize, lines: &str) {
+    set.pods[ordinal].stop_server("TERM");
+    set.pods[ordinal].sh(&format!("echo '{lines}' >>/data/redis.conf"));
+    set.restart(ordinal);
+}
+
+fn start_with(lines: &str) -> StatefulSet {
+    let mut set = start_with_data(&REDIS);
+    for ordinal in 0..3 {
+        restart_with(&mut set, ordinal, lines);
+    }
+    set.wait_until_all_replicate_from(0);
+    set
+}
+
+#[test]
+fn settings_and_users_are_carried_to_the_volume_and_can_be_reverted() {
+    let mut set = start_with("rename-command CONFIG hidden\nuser old on nopass");
+    assert_eq!(differences(&set), [""; 0]);
+    for command in [
+        "hidden SET hz 20",
+        "ACL SETUSER zed on",
+        "ACL DELUSER old",
+        "hidden REWRITE",
+    ] {
+        redis_cli(&set, 0, command);
+    }
+    let before = ["user:old", "user:zed", "setting:hz"];
+    assert_eq!(differences(&set), before);
+    carry(&set);
+    run(&set, 1, "revert-configuration");
+    assert_eq!(differences(&set), before);
+
+    carry(&set);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    set.restart(1);
+    set.wait_for_role(1, Role::Primary);
+    assert_eq!(differences(&set), [""; 0]);
+}
+
+#[test]
+fn values_in_memory_survive_a_restart_unless_the_template_has_new_ones() {
+    let mut set = start_with("maxmemory 1gb\nuser old on nopass");
+    for command in [
+        "CONFIG SET hz 20 timeout 90",
+        "ACL SETUSER app on",
+        "ACL DELUSER old",
+    ] {
+        redis_cli(&set, 0, command);
+    }
+    run(
+        &set,
+        0,
+        "save-configuration user:app user:old setting:hz setting:timeout",
+    );
+    restart_with(&mut set, 0, "timeout 70");
+    let warning = run(&set, 0, "restore-configuration");
+    assert!(warning.ends_with("its template sets timeout"), "{warning}");
+
+    let in_memory = set
+        .configuration(0)
+        .keys_with(|entry| entry.place == Place::Memory);
+    assert_eq!(entry_names(&in_memory), ["user app", "user old", "hz"]);
+    assert_eq!(redis_cli(&set, 0, "ACL USERS"), "app\ndefault");
+}
+
+#[test]
+fn a_master_whose_next_start_ignores_its_append_only_file_keeps_its_last_write() {
+    let mut set = start_with_data(&REDIS);
+    redis_cli(&set, 0, "CONFIG SET save ''");
+    run(&set, 0, "save-at-shutdown");
+    redis_cli(&set, 0, "SET d 4");
+    restart_with(&mut set, 0, "appendonly no");
+    set.wait_until_all_replicate_from(0);
+    assert_eq!(redis_cli(&set, 0, "GET d"), "4");
+}
+
+#[test]
+fn a_master_that_starts_empty_does_not_overwrite_its_append_only_file() {
+    let mut set = start_with("appendonly no");
+    redis_cli(&set, 0, "CONFIG SET save ''");
+    redis_cli(&set, 0, "CONFIG SET appendonly yes");
+    redis_cli(&set, 0, "SET d only-copy");
+    set.pods[0].sh("sleep 2");
+    run(&set, 0, "save-configuration setting:appendonly");
+    restart_with(&mut set, 0, "dbfilename missing.rdb");
+    let warning = run(&set, 0, "restore-configuration");
+    assert!(warning.contains("did not load"), "{warning}");
+    set.pods[0].sh("grep -rq only-copy /data/kubectl-stateful.not-loaded.*");
+}
+
+#[test]
+fn without_config_a_master_is_fenced_and_the_roles_are_saved() {
+    let mut set = start_with("rename-command CONFIG \"\"");
+    run(&set, 0, "fence 10000 2");
+    let write = "REDISCLI_AUTH=$REDIS_PASSWORD timeout 2 redis-cli SET d 4 || echo paused";
+    assert_eq!(set.pods[0].sh(write), "paused");
+    run(&set, 0, "unfence 0");
+    assert_eq!(set.pods[0].sh(write), "OK");
+
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    for ordinal in 0..3 {
+        set.restart(ordinal);
+    }
+    set.wait_until_all_replicate_from(1);
+}
+
+#[test]
+fn a_stale_replication_password_stops_a_switchover_before_the_pause() {
+    let set = start_with_data(&REDIS);
+    redis_cli(&set, 2, "CONFIG SET masterauth stale");
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let error = set.apply(&promotion.before[1].effect).unwrap_err();
+    assert!(error.contains("rejects a new login"), "{error}");
+}
+
+#[test]
+fn port_socket_tls_and_user_are_found() {
+    let mut set = start_with_data(&REDIS);
+    set.create_certificates();
+    for lines in [
+        "port 7000",
+        "port 0\nunixsocket /data/socket",
+        "tls-port 7443\ntls-cert-file /data/tls.crt\n\
+         tls-key-file /data/tls.key\n\
+         tls-ca-cert-file /data/tls.crt\n\
+         unixsocket \"\"",
+        "user default off\nuser admin on >secret ~* +@all",
+    ] {
+        restart_with(&mut set, 0, lines);
+        set.wait_for_role(0, Role::Primary);
+    }
+}
