@@ -1,5 +1,6 @@
 //! How an engine reads and carries the state that does not replicate.
 
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
 use super::answer::stdout_of;
@@ -9,6 +10,7 @@ use crate::model::{
     Answer, Applies, Configuration, ContainerName, Entry, EntryKey, Known, Pod, Probe, ProbeOutput,
     Script, Workload,
 };
+use crate::plan::Operation;
 
 /// The ID under which a snapshot has the configuration of a member.
 const ID: &str = "configuration";
@@ -56,6 +58,16 @@ pub(crate) struct MemoryKeeper {
     /// Sets the entries of that file, if it exists, and deletes it. Without arguments. Writes may
     /// be paused, so it skips an entry that the server rejects: the last step reports that.
     pub(crate) restore: Definition,
+}
+
+impl Definition {
+    /// Creates an operation of a [`Configurator`] for these entries.
+    pub(crate) fn with_entries(&self, keys: &BTreeSet<EntryKey>) -> Operation {
+        Operation {
+            arguments: keys.iter().map(EntryKey::word).collect(),
+            ..self.with(&[])
+        }
+    }
 }
 
 impl Configurator {

@@ -53,7 +53,7 @@ pub enum NodeUse<'p> {
     /// Cordons it, or reads its volumes.
     Change,
     Uncordon,
-    /// Lets a member be scheduled there again, whoever has cordoned it.
+    /// Lets a member be scheduled there again, even if another user has cordoned it.
     Return,
     /// Lets the scheduler place a copy pod there.
     Schedule,

@@ -7,15 +7,14 @@ use super::promote::member_server;
 use super::{Action, START_TIMEOUT, Situation, reconnect};
 use crate::engine::MemberServer;
 use crate::engine::configuration::Configurator;
-use crate::engine::operation::Definition;
 use crate::model::{
     Applies, Configuration, EntryKey, Known, Objection, Place, PodName, Role, Rule, Verdict,
     entry_names,
 };
 use crate::phrase::{few, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, OnFailure, OnInterruption, Operation, Phase, Plan,
-    PodIs, RolesHave, SafeTo, Stage, Step, Timeout, Undo,
+    AppliedWhen, Check, Effect, Goal, MemberIs, OnFailure, OnInterruption, Phase, Plan, PodIs,
+    RolesHave, SafeTo, Stage, Step, Timeout, Undo,
 };
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -87,10 +86,10 @@ impl<'s> Handover<'s> {
         let effect = Effect::Pipe {
             from: self
                 .primary
-                .process(with_keys(&self.configurator.export, &self.carried)),
+                .process(self.configurator.export.with_entries(&self.carried)),
             into: self
                 .replica
-                .process(with_keys(&self.configurator.import, &self.carried)),
+                .process(self.configurator.import.with_entries(&self.carried)),
             description: format!("configure {to} like {from}: {}", all(&self.carried)),
         };
         let revert = self.replica.command(
@@ -212,7 +211,7 @@ impl Keeping {
                 "save the unsaved configuration of {member}: {}",
                 few(&entry_names(keys))
             ),
-            with_keys(&memory.save, keys),
+            memory.save.with_entries(keys),
         );
         let restore = server.poll(
             format!("apply the saved configuration on {member}"),
@@ -618,13 +617,6 @@ fn all(keys: &Keys) -> String {
 
 fn words(keys: &Keys) -> Vec<String> {
     keys.iter().map(EntryKey::word).collect()
-}
-
-fn with_keys(definition: &Definition, keys: &Keys) -> Operation {
-    Operation {
-        arguments: words(keys),
-        ..definition.with(&[])
-    }
 }
 
 fn no_undo(why: &str) -> Undo {

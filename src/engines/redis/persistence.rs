@@ -37,12 +37,11 @@ pub(super) fn before_stop(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'
     let probed_pods = read_pods(answers.pods, answers.outputs);
     if let Some(probed) = probed_pods.named(request.name.as_str())
         && let Some(server) = probed.server()
-        && let Some(container) = &request.container
+        && let Some(member) = request.own_server(probed.pod)
         && probed.is_master()
         && survives_restart(probed)
         && can_save(probed, server)
     {
-        let member = MemberServer::in_container(probed.pod, container.clone());
         maintenance.before = save_before_stop(&member, server);
     }
     maintenance

@@ -17,7 +17,7 @@ use super::hold::is_held_down;
 use super::replacement::{Replacement, blocks_replacement};
 use super::{StageProgress, elements, poll};
 use crate::cluster::{ClusterError, Pv, Pvc};
-use crate::model::{Uid, parse_quantity};
+use crate::model::{Uid, parse_quantity, split_ordinal};
 use crate::phrase::{kubectl, text};
 
 /// How long the controller usually needs to remove the protection of an unused PVC.
@@ -69,7 +69,10 @@ impl Replacement<'_> {
             .namespaced::<PersistentVolumeClaim>(namespace);
         let uid = Uid::from(claim.uid());
         let gone = poll(CONTROLLER_TIME, async || {
-            Ok(claims.find_same(name, &uid).await?.is_none().then_some(()))
+            if claims.find_same(name, &uid).await?.is_some() {
+                return Ok(None);
+            }
+            Ok(Some(()))
         });
         if gone.await?.is_some() {
             return Ok(StageProgress::Done);
@@ -83,7 +86,7 @@ impl Replacement<'_> {
     /// Whether a PVC that the StatefulSet controller creates first would not bind the volume.
     async fn could_start_empty(&self, claim: &str, volume: &Pv) -> Result<bool, ClusterError> {
         let member = self.hold.member.as_str();
-        let Some((set_name, _)) = member.rsplit_once('-') else {
+        let Some((set_name, _)) = split_ordinal(member) else {
             return Ok(true);
         };
         let namespace = &self.hold.plan.workload.namespace;

@@ -4,11 +4,10 @@
 
 use super::{operations, server};
 use crate::engine::configuration::{Configurator, MemoryKeeper};
-use crate::engine::operation::Definition;
 use crate::engine::{MemberServer, ProbeAnswers};
-use crate::model::{Applies, EntryKey, PodName, entry_names};
+use crate::model::{Applies, PodName, entry_names};
 use crate::phrase::few;
-use crate::plan::{Effect, Operation, Step, Timeout, Undo};
+use crate::plan::{Effect, Step, Timeout, Undo};
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
@@ -49,16 +48,12 @@ pub(super) fn configure_copy(
         return None;
     }
 
-    let with_keys = |definition: &Definition| Operation {
-        arguments: keys.iter().map(EntryKey::word).collect(),
-        ..definition.with(&[])
-    };
     let effect = Effect::PipeToNewPod {
-        from: primary.process(with_keys(&operations::EXPORT_CONFIGURATION)),
+        from: primary.process(operations::EXPORT_CONFIGURATION.with_entries(&keys)),
         member: copy.clone(),
         container: primary.container.clone(),
         description: format!("configure {copy} like {from}: {}", few(&entry_names(&keys))),
-        operation: with_keys(&operations::ADOPT_CONFIGURATION),
+        operation: operations::ADOPT_CONFIGURATION.with_entries(&keys),
     };
     let undo = Undo::NotNeeded {
         why: "it changes only the new copy".to_owned(),
